@@ -238,11 +238,7 @@ const pushTimeoutMaxMs = 50_000;
  * node rejected it and none has it.
  * @param retryClock enables retries after a lost connection. Omit it if the push revokes the connection's own key.
  */
-export const pushMembership = async (
-  bus: Requester,
-  change: MembershipPush,
-  retryClock?: Clock,
-): Promise<{ readonly nodes: readonly PushResult[]; readonly hasHost: boolean; readonly isRefused: boolean }> => {
+export const pushMembership = async (bus: Requester, change: MembershipPush, retryClock?: Clock) => {
   const { currentSnapshot, envelope, next } = change;
   const { changed, removed } = diffMemberships(currentSnapshot, next);
   const removedNames = removed.flatMap(({ name, role }) => (role === 'client' ? [] : name));
@@ -274,5 +270,5 @@ export const pushMembership = async (
   nodes.push(...deviceResults.flatMap((result) => result ?? []));
   const isRefused = nodes.some(isRejection) && nodes.every(({ error }) => error !== null);
   const host = isRefused ? undefined : await push('host');
-  return { nodes, hasHost: host?.error === null || (host !== undefined && isRejection(host)), isRefused };
+  return { nodes, hasHost: host?.error === null || (host !== undefined && isRejection(host)), isRefused, host };
 };

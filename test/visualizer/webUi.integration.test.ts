@@ -235,11 +235,12 @@ it('adds a node with an admin bundle, changes its MAC address, and revokes it', 
   await row.getByText('02:00:5e:10:00:09').waitFor({ state: 'attached' });
   await page.getByRole('button', { name: 'Revoke device-9' }).click();
   await page.getByText('2 keys will be permanently revoked').waitFor();
-  // Both clicks happen in one task, so the second edit is staged while the first is being published.
+  // Both clicks happen in one task, so the second edit is staged while the first awaits confirmation.
   await page.evaluate(`
     document.querySelector('[aria-label="Changes"] button.primary').click();
     document.querySelector('[aria-label="Remove validator-1"]').click();
   `);
+  await page.getByRole('button', { name: 'Revoke', exact: true }).click();
   await row.waitFor({ state: 'detached' });
   expect(await page.locator('[data-member="validator-1"]').count()).toBe(1);
   await page.getByText('− validator-1 (validator)').waitFor();
@@ -346,6 +347,7 @@ it('removes a validator and replaces the token key, refuses to remove the last o
   expect(await page.getByRole('button', { name: 'Sign and publish' }).isDisabled()).toBe(true);
   await page.getByRole('button', { name: 'Undo validator-2' }).click();
   await page.getByRole('button', { name: 'Sign and publish' }).click();
+  await page.getByRole('button', { name: 'Revoke', exact: true }).click();
   await page.locator('[data-member="validator-1"]').waitFor({ state: 'detached' });
   await page.getByText('isochron membership apply').waitFor();
   expect(await cli.call('membership', 'apply', '--yes')).toMatchObject({ code: 0 });

@@ -178,9 +178,10 @@ export class ClusterSource implements ActorDataSource {
     return () => void poll().catch(ignoreIsochronError);
   }
 
-  async send(id: string, event: ActorEvent): Promise<EventReport | undefined> {
+  async send(id: string, event: ActorEvent, requestId?: string): Promise<EventReport | undefined> {
     const { node, child, key } = parseActorId(id);
-    return (await askVerb(this.#bus, node, 'actor.send', { id: child, key, event, by: 'visualizer' })).report;
+    const request = { id: child, key, event, requestId, creates: false, by: 'visualizer' };
+    return (await askVerb(this.#bus, node, 'actor.send', request)).report;
   }
 
   async interrupt(id: string, task: string): Promise<Interruption> {

@@ -71,6 +71,7 @@ export interface ActorInfo {
 export interface EventPreview {
   readonly value: unknown;
   readonly changed: boolean;
+  readonly needsPayload?: boolean;
   readonly taken: readonly ReportedTransition[];
 }
 
@@ -110,8 +111,8 @@ export interface ActorDataSource {
   runsOf?(id: string): readonly ProgramRun[];
   /** Subscribes to an actor's envelopes, and survives reconnects. Returns a function that unsubscribes. */
   watch(id: string, listener: (envelope: InspectionEnvelope) => void): () => void;
-  /** Resolves with what the event did, if the source knows that. */
-  send(id: string, event: ActorEvent): Promise<EventReport | undefined>;
+  /** Resolves with what the event did, if the source knows that. Controls call `sendEvent` instead. */
+  send(id: string, event: ActorEvent, requestId?: string): Promise<EventReport | undefined>;
   /** Returns the log lines of an actor or a node since a time, oldest first. Applications write their own logs. */
   readonly logs?: ((id: string, sinceMs: number) => Promise<readonly LogLine[]>) | undefined;
   /** Returns the pending work of a durable actor or job. */

@@ -348,7 +348,8 @@ const finishQuickEvent = (message: string): void => {
       <QuickEvents
         types={quickEventTypes}
         steps={recorder.steps}
-        send={(event) => source.send(id, event)}
+        {source}
+        {id}
         onopenform={prepareEvent}
         ondone={finishQuickEvent}
       />

@@ -1,28 +1,37 @@
 <script lang="ts">
 /** Buttons that send the events accepted by the current state. */
-import { errorText } from '../../../protocol/errors.ts';
 import { eventText } from '../../chart/wording.ts';
-import type { ActorEvent } from '../source.ts';
+import { Command } from '../commands/command.svelte.ts';
+import { sendEvent } from '../commands/sendEvent.ts';
+import type { ActorDataSource } from '../source.ts';
 import { buildQuickEvent } from './panes/eventDraft.ts';
 import type { Step } from './timeline/history.ts';
 
 interface Props {
   readonly types: readonly string[];
   readonly steps: readonly Step[];
-  readonly send: (event: ActorEvent) => Promise<unknown>;
+  readonly source: ActorDataSource;
+  readonly id: string;
   /** Opens the send form, for an event that needs a payload. */
   readonly onopenform: (type: string) => void;
   /** Called after sending, with the error message or an empty string. */
   readonly ondone: (errorMessage: string) => void;
 }
-const { types, steps, send, onopenform, ondone }: Props = $props();
+const { types, steps, source, id, onopenform, ondone }: Props = $props();
 
-/** An event that previously had a payload opens the form instead of being sent empty. */
+const command = new Command();
+
 const sendOrOpenForm = async (type: string): Promise<void> => {
   const event = buildQuickEvent(type);
+  const actorId = id;
   const hadPayload = steps.some((step) => step.event?.type === type && Object.keys(step.event).length > 1);
-  if (hadPayload && Object.keys(event).length === 1) onopenform(type);
-  else ondone(await send(event).then(() => '', errorText));
+  const outcome = await command.run(async (requestId) => {
+    // A machine often throws if the payload is missing. The form then shows that error.
+    const preview = await source.preview(actorId, event).catch(() => ({ needsPayload: true }));
+    if (preview?.needsPayload || (hadPayload && Object.keys(event).length === 1)) return void onopenform(type);
+    return sendEvent(source, actorId, event, requestId);
+  });
+  if (outcome !== undefined) ondone(outcome.kind === 'succeeded' ? '' : outcome.text);
 };
 
 const moveFocus = ({ currentTarget, key, target }: KeyboardEvent & { currentTarget: HTMLElement }): void => {
@@ -32,11 +41,13 @@ const moveFocus = ({ currentTarget, key, target }: KeyboardEvent & { currentTarg
 };
 </script>
 
-<!-- The group is a single tab stop. -->
+<!-- The group is a single tab stop. `disabled` would take the focus away from it. -->
 <!-- svelte-ignore a11y_no_noninteractive_element_interactions -->
 <section aria-label="Available events" onkeydown={moveFocus}>
   {#each types as type, index (type)}
-    <button tabindex={index === 0 ? 0 : -1} onclick={() => sendOrOpenForm(type)}>{eventText({ type })}</button>
+    <button aria-disabled={command.isRunning} tabindex={index === 0 ? 0 : -1} onclick={() => sendOrOpenForm(type)}>
+      {eventText({ type })}
+    </button>
   {/each}
 </section>
 

@@ -11,8 +11,9 @@ const rewordings: readonly (readonly [RegExp, string])[] = [
   [/\banother --region\b/g, 'another computer name'],
   [/\bwith --remove-later\b/g, 'by selecting "Delete files created later"'],
   [/\bwith --server\b/g, 'that runs a NATS server'],
-  [/\bmembers\.\d+\.mac: /g, 'The MAC address '],
-  [/\bmembers\.\d+[\w.]*: /g, ''],
+  [/\bmembers\.\d+\.mac: (?=\w+ occurs)/g, 'The MAC address '],
+  [/\badmin_proof\.valid_to: has passed/g, 'The admin bundle has expired'],
+  [/\bmembers\.\d+[\w.]*: |^members: | \(--[a-z-]+\)/g, ''],
   // Other advice about an option is of no use here, unless it names the command to run.
   [/[;:.] (?:(?!isochron |[;:.] )[^'"])* --[a-z][^;]*$/, ''],
 ];
@@ -21,11 +22,12 @@ export const uiErrorText = (error: unknown): string =>
   rewordings.reduce((text, [pattern, replacement]) => text.replace(pattern, replacement), errorText(error));
 
 /** After these errors, and after any timeout (status 504), the request may or may not have taken effect. */
-const unconfirmedCodes = ['BUS_UNAVAILABLE', 'REPLY_INVALID', 'STORE_FAILED'];
+export const unconfirmedCodes = ['ASK_TIMEOUT', 'BUS_UNAVAILABLE', 'REPLY_INVALID', 'STORE_FAILED'];
 
 export const outcomeOfError = (error: unknown): Outcome => {
   const text = uiErrorText(error);
-  return error instanceof IsochronError && (error.status === 504 || unconfirmedCodes.includes(error.code))
+  const { status, code = '', details }: Partial<IsochronError> = error instanceof IsochronError ? error : {};
+  return status === 504 || unconfirmedCodes.includes(code) || details?.outcome === 'unknown'
     ? { kind: 'unknown', text: `The outcome is unknown, so check it before you try again: ${text}` }
     : { kind: 'failed', text };
 };

@@ -1,4 +1,5 @@
 /** A preview that belongs to its inputs. Changing an input discards it, along with any reply still on its way. */
+import { untrack } from 'svelte';
 import { uiErrorText } from './outcome.ts';
 
 interface PreviewState<Inputs, Result> {
@@ -25,7 +26,7 @@ export class Preview<Inputs, Result> {
   /** Previews the current inputs. An earlier result for the same inputs stays until the reply arrives. */
   async load(fetchResult: (inputs: Inputs) => Promise<Result>): Promise<void> {
     const inputs = this.#readInputs();
-    const loading = { ...this.state, isLoading: true };
+    const loading = { ...untrack(() => this.state), isLoading: true };
     this.state = loading;
     const loaded = await fetchResult(inputs).then(
       (result) => ({ shown: { inputs, result } }),

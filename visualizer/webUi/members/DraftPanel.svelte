@@ -2,25 +2,27 @@
 /** Shows pending membership changes for review, signs and publishes them, and reports each node's result. */
 import {
   fetchClusterTime,
-  type PushResult,
   pushMembership,
   signingTime,
   type VerifiedMembership,
 } from '../../../cluster/membership/heldMembership.ts';
-import { errorText } from '../../../protocol/errors.ts';
 import { assertKeepsServer } from '../../../protocol/membership/servers.ts';
 import { diffMemberships } from '../../../protocol/membership/successor.ts';
 import type { BrowserBus } from '../bus.ts';
+import OutcomeText from '../commands/OutcomeText.svelte';
+import { uiErrorText } from '../commands/outcome.ts';
 import { countText } from '../text.ts';
 import {
   type AdminSession,
   addEdit,
   applyEdits,
   type ClusterIdentity,
+  draft,
   type Edit,
   signEdits,
 } from './members.svelte.ts';
 import { planEdits } from './planEdits.ts';
+import { publishOutcome } from './publishOutcome.ts';
 
 interface Props {
   readonly bus: BrowserBus;
@@ -30,21 +32,13 @@ interface Props {
   readonly clusterIdentity: ClusterIdentity;
   /** The validators that have a nats-server even if the membership lists no address for them. */
   readonly jetStreamNodes: readonly string[];
-  readonly onedits: (edits: readonly Edit[]) => void;
-  /** Resolves once the view shows the new membership. */
-  readonly onpublished: () => Promise<unknown>;
+  readonly onpublished: (membership: VerifiedMembership) => void;
 }
-const { bus, membership, edits, administrator, clusterIdentity, jetStreamNodes, onedits, onpublished }: Props =
-  $props();
+const { bus, membership, edits, administrator, clusterIdentity, jetStreamNodes, onpublished }: Props = $props();
 
 let joinRequest = $state('');
 let errorMessage = $state('');
-let isSending = $state(false);
-let publishResult = $state.raw<{
-  readonly seq: number;
-  readonly nodes: readonly PushResult[];
-  readonly draining: readonly string[];
-}>();
+const { publication } = draft;
 
 const difference = $derived.by(() => {
   try {
@@ -52,7 +46,7 @@ const difference = $derived.by(() => {
     assertKeepsServer(jetStreamNodes, membership.snapshot, editedMembership);
     return diffMemberships(membership.snapshot, editedMembership);
   } catch (error) {
-    return errorText(error);
+    return uiErrorText(error);
   }
 });
 const addMember = (event: SubmitEvent): void => {
@@ -62,38 +56,34 @@ const addMember = (event: SubmitEvent): void => {
     const edit = addEdit(joinRequest, clusterIdentity);
     if (applyEdits(membership.snapshot, edits).members.some(({ name }) => name === edit.name))
       throw new Error(`${edit.name} is already a member.`);
-    onedits([...edits, edit]);
+    draft.stage(clusterIdentity, (staged) => [...staged, edit]);
     joinRequest = '';
   } catch (error) {
-    errorMessage = errorText(error);
+    errorMessage = uiErrorText(error);
   }
 };
 
-const publish = async (): Promise<void> => {
-  // Both props can change while the requests below are pending. Sign only what the administrator has reviewed.
-  const current = membership;
-  const reviewedEdits = edits;
-  isSending = true;
-  errorMessage = '';
-  try {
+const publish = (): Promise<unknown> => {
+  // The props can change while the requests below are pending. Sign only what the administrator has reviewed.
+  const [current, reviewedEdits, signer] = [membership, edits, administrator];
+  const send = async () => {
     const nowMs = signingTime(Date.now(), await fetchClusterTime(bus, Date.now()));
     const editedMembership = applyEdits(current.snapshot, reviewedEdits);
     const { draining, ...planned } = await planEdits(bus, current, editedMembership, jetStreamNodes);
-    const next = signEdits(current, reviewedEdits, administrator, clusterIdentity, { nowMs, ...planned });
+    const next = signEdits(current, reviewedEdits, signer, clusterIdentity, { nowMs, ...planned });
     const push = { envelope: next.envelope, currentSnapshot: current.snapshot, next: next.snapshot, by: 'admin page' };
-    const { isRefused, nodes } = await pushMembership(bus, push);
-    if (isRefused) {
-      errorMessage = `The nodes rejected this change: ${nodes.find(({ error }) => error !== null)?.error?.message}`;
-      return;
-    }
-    publishResult = { seq: next.snapshot.seq, nodes, draining };
-    await onpublished();
-    if (nodes.some(({ error }) => error === null)) onedits(edits.filter((edit) => !reviewedEdits.includes(edit)));
-  } catch (error) {
-    errorMessage = errorText(error);
-  } finally {
-    isSending = false;
-  }
+    const outcome = publishOutcome(next.snapshot.seq, await pushMembership(bus, push));
+    if (outcome.kind !== 'succeeded') return outcome;
+    draft.stage(clusterIdentity, (staged) => staged.filter((edit) => !reviewedEdits.includes(edit)));
+    onpublished(next);
+    const advice = draining.map((name) => `Keep ${name} running until isochron membership apply succeeds.`);
+    return [outcome.text, ...advice].join('\n');
+  };
+  // A removal revokes the member's keys too.
+  const names = typeof difference === 'string' ? [] : difference.removed.map(({ name }) => name);
+  const loss = `The keys of ${names.join(', ')} will never be accepted again.`;
+  const confirm = { question: 'Publish a permanent revocation?', loss, action: 'Revoke' };
+  return publication.run(send, names.length > 0 ? { confirm } : {});
 };
 </script>
 
@@ -105,7 +95,7 @@ const publish = async (): Promise<void> => {
       <button disabled={joinRequest.trim() === ''}>Add</button>
     </div>
   </form>
-  {#if isSending}
+  {#if publication.isRunning}
     <p>Publishing the changes…</p>
   {:else if typeof difference === 'string'}
     <p class="bad" role="alert">{difference}. Undo the changes and start again.</p>
@@ -131,30 +121,16 @@ const publish = async (): Promise<void> => {
   {/if}
   {#if edits.length > 0}
     <div class="end">
-      <button class="primary" disabled={isSending || typeof difference === 'string'} onclick={publish}>
+      <button class="primary" disabled={publication.isRunning || typeof difference === 'string'} onclick={publish}>
         Sign and publish
       </button>
-      <button disabled={isSending} onclick={() => onedits([])}>Undo all</button>
+      <button disabled={publication.isRunning} onclick={() => draft.stage(clusterIdentity, () => [])}>Undo all</button>
     </div>
   {/if}
   {#if errorMessage !== ''}
     <p class="bad" role="alert">{errorMessage}</p>
   {/if}
-  {#if publishResult !== undefined && edits.length === 0}
-    <p role="status">
-      {publishResult.nodes.filter(({ error }) => error === null).length}
-      of {publishResult.nodes.length} nodes have received version {publishResult.seq}. Devices fetch it from the
-      validators.
-    </p>
-    {#each publishResult.draining as name (name)}
-      <p class="warn">Keep {name} running until <code>isochron membership apply</code> succeeds.</p>
-    {/each}
-    <ul class="difference">
-      {#each publishResult.nodes.filter(({ error }) => error !== null) as { node, error } (node)}
-        <li class="bad">{node}: {error?.message}</li>
-      {/each}
-    </ul>
-  {/if}
+  <OutcomeText outcome={publication.outcome} />
 </section>
 
 <style>

@@ -1,24 +1,22 @@
 <script lang="ts">
 /** Lists the cluster members. With an admin bundle, the user can also edit the membership. */
 import { untrack } from 'svelte';
-import { fromHex, toHex } from '../../../protocol/bytes.ts';
-import { errorText } from '../../../protocol/errors.ts';
+import { toHex } from '../../../protocol/bytes.ts';
 import { macWithColons, readMac } from '../../../protocol/mac.ts';
 import { parseMultiaddr } from '../../../protocol/membership/multiaddr.ts';
 import type { Member } from '../../../protocol/membership/types.ts';
 import type { BrowserBus } from '../bus.ts';
+import { uiErrorText } from '../commands/outcome.ts';
 import FileButton from '../FileButton.svelte';
 import { durationSummary } from '../text.ts';
 import DraftPanel from './DraftPanel.svelte';
 import {
   type AdminSession,
   type ClusterIdentity,
-  changeEdit,
+  draft,
   type Edit,
   MembershipWatcher,
   readAdminSession,
-  removeEdit,
-  revokeEdit,
 } from './members.svelte.ts';
 
 interface Props {
@@ -37,7 +35,7 @@ const { bus, clusterIdentity, jetStreamNodes, administrator, onadministrator }: 
 const warnBeforeMs = 30 * 86_400_000;
 
 let watcher = $state.raw<MembershipWatcher>();
-let edits = $state.raw<readonly Edit[]>([]);
+const edits = $derived(draft.edits[clusterIdentity.systemKey] ?? []);
 
 $effect(() => {
   const newWatcher = new MembershipWatcher(
@@ -56,9 +54,9 @@ const expiresAtMs = $derived(
 );
 const remainingMs = $derived(expiresAtMs === undefined ? undefined : expiresAtMs - Date.now());
 
-const stageEdit = (next: Edit): void => {
-  edits = [...edits.filter(({ name }) => name !== next.name), next];
-};
+/** Replaces a member's staged edit, or removes it. */
+const stageEdit = (name: string, ...next: Edit[]): void =>
+  draft.stage(clusterIdentity, (staged) => [...staged.filter((edit) => edit.name !== name), ...next]);
 const dateText = (ms: number): string => new Date(ms).toISOString().slice(0, 10);
 const tones: Readonly<Record<string, string>> = { healthy: 'good', degraded: 'warn', unconfigured: 'bad' };
 const editLabels = {
@@ -90,7 +88,7 @@ const stageMemberChange = (member: Member): void => {
   if (digits === undefined) throw new Error('A MAC address must have twelve hex digits, such as 02:00:5e:10:00:01.');
   const lines = addresses.split('\n').flatMap((line) => line.trim() || []);
   for (const line of lines) parseMultiaddr(line);
-  stageEdit(changeEdit(member.name, { mac: fromHex(digits), addresses: lines }));
+  stageEdit(member.name, { name: member.name, kind: 'change', macHex: digits, addresses: lines });
 };
 const onsubmit = (event: SubmitEvent): void => {
   event.preventDefault();
@@ -99,7 +97,7 @@ const onsubmit = (event: SubmitEvent): void => {
     else if (form !== undefined) stageMemberChange(form);
     form = undefined;
   } catch (error) {
-    errorMessage = errorText(error);
+    errorMessage = uiErrorText(error);
   }
 };
 </script>
@@ -155,7 +153,7 @@ const onsubmit = (event: SubmitEvent): void => {
       {:else}
         <button
           onclick={() => {
-            edits = [];
+            draft.stage(clusterIdentity, () => []);
             onadministrator(undefined);
           }}
         >
@@ -171,8 +169,9 @@ const onsubmit = (event: SubmitEvent): void => {
         {administrator}
         {clusterIdentity}
         {jetStreamNodes}
-        onedits={(next) => (edits = next)}
-        onpublished={() => watcher?.read() ?? Promise.resolve()}
+        onpublished={(next) => {
+          if (watcher !== undefined) watcher.membership = next;
+        }}
       />
     {/if}
     <!-- svelte-ignore a11y_no_noninteractive_tabindex (a scrolled area must be reachable by keyboard) -->
@@ -226,8 +225,8 @@ const onsubmit = (event: SubmitEvent): void => {
                     <button
                       class="quiet"
                       aria-label="Remove {memberName}"
-                      title="The member can be added again with the same keys"
-                      onclick={() => stageEdit(removeEdit(memberName))}
+                      title="Revokes the member's keys, but first lets a validator hand over its data"
+                      onclick={() => stageEdit(memberName, { name: memberName, kind: 'remove' })}
                     >
                       Remove
                     </button>
@@ -235,7 +234,7 @@ const onsubmit = (event: SubmitEvent): void => {
                       class="quiet bad"
                       aria-label="Revoke {memberName}"
                       title="The member's keys will never be accepted again"
-                      onclick={() => stageEdit(revokeEdit(memberName))}
+                      onclick={() => stageEdit(memberName, { name: memberName, kind: 'revoke' })}
                     >
                       Revoke
                     </button>
@@ -243,7 +242,8 @@ const onsubmit = (event: SubmitEvent): void => {
                     <button
                       class="quiet"
                       aria-label="Undo {memberName}"
-                      onclick={() => (edits = edits.filter((pendingEdit) => pendingEdit !== stagedEdit))}
+                      disabled={draft.publication.isRunning}
+                      onclick={() => stageEdit(memberName)}
                     >
                       Undo
                     </button>

@@ -9,9 +9,9 @@ import {
 import { type MembershipStep, nextMembershipStep } from '../../../cluster/membership/nextStep.ts';
 import { fetchChecks } from '../../../cluster/membership/placement.ts';
 import { fetchFleetReport } from '../../../cluster/status/fleetReport.ts';
-import { toHex } from '../../../protocol/bytes.ts';
+import { fromHex, toHex } from '../../../protocol/bytes.ts';
 import type { Signer } from '../../../protocol/cryptoTypes.ts';
-import { errorText, ignoreIsochronError } from '../../../protocol/errors.ts';
+import { ignoreIsochronError } from '../../../protocol/errors.ts';
 import type { Envelope } from '../../../protocol/membership/envelope.ts';
 import { decodeJoinRequest } from '../../../protocol/membership/joinRequest.ts';
 import { decodeAdminBundle, signSnapshot } from '../../../protocol/membership/sign.ts';
@@ -22,12 +22,14 @@ import {
   withRemovedMember,
   withRevokedMember,
 } from '../../../protocol/membership/successor.ts';
-import type { Member, SnapshotFields } from '../../../protocol/membership/types.ts';
+import type { SnapshotFields } from '../../../protocol/membership/types.ts';
 import { type Snapshot, validatorNamesOf } from '../../../protocol/membership/types.ts';
 import { verifyAdminProof, verifySuccessor } from '../../../protocol/membership/verify.ts';
 import { nkeySigner } from '../../../protocol/nkeys.ts';
 import type { VerbReply } from '../../../protocol/verbs.ts';
 import type { BrowserBus } from '../bus.ts';
+import { Command } from '../commands/command.svelte.ts';
+import { uiErrorText } from '../commands/outcome.ts';
 
 /** The cluster identity that every membership must match. */
 export interface ClusterIdentity {
@@ -68,7 +70,8 @@ export class MembershipWatcher {
     const link = { bus: this.#bus, clock: Date };
     const current = this.membership ?? (await fetchMembership(link, 'any', { clusterId, systemKey }));
     const newest = await fetchNewestMembership(link, current, { clusterId, systemKey });
-    if (newest !== this.membership) this.membership = newest;
+    // A membership that this tab published during the request is newer still.
+    if (this.membership === undefined || this.membership === current) this.membership = newest;
     return newest;
   }
 
@@ -113,7 +116,7 @@ export class MembershipWatcher {
       this.step = nextMembershipStep([], await fetchChecks(this.#bus, snapshot));
       this.errorMessage = '';
     } catch (error) {
-      this.errorMessage = errorText(error);
+      this.errorMessage = uiErrorText(error);
     }
     const members = this.membership?.snapshot.members.length ?? 0;
     if (!this.#isClosed)
@@ -152,29 +155,27 @@ export const readAdminSession = (
 
 // ── Changes ──────────────────────────────────────────────────────────────────
 
-export interface Edit {
-  readonly name: string;
-  readonly kind: 'add' | 'change' | 'remove' | 'revoke';
-  readonly apply: (fields: SnapshotFields) => Partial<SnapshotFields>;
-}
+/** A staged change. It is plain data without secrets, so that the tab can store it. */
+export type Edit = { readonly name: string } & (
+  | { readonly kind: 'remove' | 'revoke' }
+  | { readonly kind: 'add'; readonly joinRequest: string }
+  | { readonly kind: 'change'; readonly macHex: string; readonly addresses: readonly string[] }
+);
 
-export const removeEdit = (name: string): Edit => ({
-  name,
-  kind: 'remove',
-  apply: (fields) => withRemovedMember(fields, name),
-});
-export const revokeEdit = (name: string): Edit => ({
-  name,
-  kind: 'revoke',
-  apply: (fields) => withRevokedMember(fields, name),
-});
-export const changeEdit = (name: string, fields: Pick<Member, 'addresses' | 'mac'>): Edit => ({
-  name,
-  kind: 'change',
-  apply: ({ members }) => ({
-    members: members.map((member) => (member.name === name ? { ...member, ...fields } : member)),
-  }),
-});
+const storageKey = 'isochron.stagedEdits';
+
+/** The staged edits and their publication outlive the Members view. The edits also survive a reload of this tab. */
+class Draft {
+  readonly publication = new Command();
+  /** The edits by system key, because another cluster can later be served at the same address. */
+  edits = $state.raw<Readonly<Record<string, readonly Edit[]>>>(JSON.parse(sessionStorage.getItem(storageKey) ?? '{}'));
+
+  stage({ systemKey }: ClusterIdentity, change: (edits: readonly Edit[]) => readonly Edit[]): void {
+    this.edits = { [systemKey]: change(this.edits[systemKey] ?? []) };
+    sessionStorage.setItem(storageKey, JSON.stringify(this.edits));
+  }
+}
+export const draft = new Draft();
 
 /** Builds the edit for a join request printed by `isochron join`. @throws JoinRequestError, Error */
 export const addEdit = (line: string, { cluster, systemKey }: ClusterIdentity): Edit => {
@@ -186,13 +187,21 @@ export const addEdit = (line: string, { cluster, systemKey }: ClusterIdentity): 
     throw new Error(
       'Validators cannot be added here, because they need a share of the token key. Use isochron membership add.',
     );
-  return { name: member.name, kind: 'add', apply: (fields) => withMember(fields, member) };
+  return { name: member.name, kind: 'add', joinRequest: line };
+};
+
+const applyEdit = (fields: SnapshotFields, edit: Edit): Partial<SnapshotFields> => {
+  if (edit.kind === 'add') return withMember(fields, decodeJoinRequest(edit.joinRequest).member);
+  if (edit.kind !== 'change')
+    return (edit.kind === 'remove' ? withRemovedMember : withRevokedMember)(fields, edit.name);
+  const changed = { mac: fromHex(edit.macHex), addresses: edit.addresses };
+  return { members: fields.members.map((member) => (member.name === edit.name ? { ...member, ...changed } : member)) };
 };
 
 /** @throws MembershipError if an edited member no longer exists */
 export const applyEdits = (fields: SnapshotFields, edits: readonly Edit[]): SnapshotFields => {
   let editedFields = fields;
-  for (const edit of edits) editedFields = { ...editedFields, ...edit.apply(editedFields) };
+  for (const edit of edits) editedFields = { ...editedFields, ...applyEdit(editedFields, edit) };
   return editedFields;
 };
 

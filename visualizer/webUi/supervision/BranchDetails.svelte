@@ -33,7 +33,7 @@ const facts = $derived.by(() => {
     Strategy: supervision?.strategy,
     Budget: supervision && (remaining === undefined ? 'no restart limit' : budgetText),
     Restarts: formatNumber(restarts),
-    'Last exit': lastExit && exitText(branch),
+    [branch.crashedAgoMs === undefined ? 'Last exit' : 'Last crash']: lastExit && exitText(branch),
     Mailbox: mailbox > 0 && countText(mailbox, 'message'),
     Isolation: isolation === 'process' && pid !== null ? `process ${pid}` : isolation !== 'inline' && isolation,
     Memory: usage && fileSizeText(usage.memoryBytes),

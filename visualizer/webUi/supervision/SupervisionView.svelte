@@ -1,8 +1,8 @@
 <script lang="ts">
 /** The page of a node, an application or a supervisor: its live supervision tree, as in Erlang's observer. */
 import { askVerb } from '../../../bus/askVerb.ts';
-import { errorText } from '../../../protocol/errors.ts';
 import LogList from '../actor/panes/LogList.svelte';
+import { Preview } from '../commands/preview.svelte.ts';
 import type { Router } from '../router.svelte.ts';
 import type { Connection } from '../session.svelte.ts';
 import { countText, durationSummary } from '../text.ts';
@@ -43,32 +43,18 @@ const subjectRow = $derived(rows.find((row) => row.id === subject?.id));
 const ancestorsOf = ({ parentId }: Pick<Branch, 'parentId'>): readonly string[] =>
   parentId === undefined ? [] : [...ancestorsOf(branchesById.get(parentId) ?? { parentId: undefined }), parentId];
 const crashes = $derived(
-  branches
-    .filter(hasCrashed)
-    .sort((a, b) => (a.crashedAgoMs ?? a.uptimeMs) - (b.crashedAgoMs ?? b.uptimeMs))
-    .slice(0, crashesMax),
+  branches.filter(hasCrashed).sort((a, b) => (a.crashedAgoMs ?? a.uptimeMs) - (b.crashedAgoMs ?? b.uptimeMs)),
 );
 const liveness = $derived(watch.livenessOf(id));
 
 // The prediction depends on the remaining budgets, so it is requested again after every poll.
-let latestPrediction = $state.raw<Prediction>();
-let predictionError = $state.raw('');
-const prediction = $derived(latestPrediction?.id === selectedId ? latestPrediction : undefined);
+const predictionRequest = new Preview<string | undefined, Prediction>(() => selected?.id);
+const { shown, errorMessage: predictionError } = $derived(predictionRequest.state);
+const prediction = $derived(shown?.result);
 $effect(() => {
   const controller = selected && subjectRow?.controller;
-  if (selected === undefined || controller === undefined) {
-    [latestPrediction, predictionError] = [undefined, ''];
-    return;
-  }
-  let isCurrent = true;
-  const show = (reply: Prediction | undefined, message: string): void => {
-    if (isCurrent) [latestPrediction, predictionError] = [reply, message];
-  };
-  askVerb(bus, controller, 'supervisor.explain', { id: selected.id }).then(
-    (reply) => show(reply, ''),
-    (error: unknown) => show(undefined, errorText(error)),
-  );
-  return () => (isCurrent = false);
+  if (controller === undefined) predictionRequest.discard();
+  else void predictionRequest.load((id = '') => askVerb(bus, controller, 'supervisor.explain', { id }));
 });
 
 const canOpen = (branchId: string): boolean =>
@@ -77,8 +63,8 @@ const open = (branchId: string): void => {
   if (canOpen(branchId)) router.open('actors', branchId);
 };
 const outcomeOf = ({ status, uptimeMs, crashedAgoMs = 0 }: Branch): string => {
-  if (status === 'removed') return `removed ${durationSummary(crashedAgoMs)} ago`;
-  return status === 'running' ? `restarted ${durationSummary(uptimeMs)} ago` : status;
+  if (status === 'removed') return `removed, crashed ${durationSummary(crashedAgoMs)} ago`;
+  return status === 'running' ? `restarted ${durationSummary(crashedAgoMs || uptimeMs)} ago` : status;
 };
 const nameOf = (branchId: string): string => branchId.slice(branchId.lastIndexOf('/') + 1);
 
@@ -145,7 +131,7 @@ const paneTitles: readonly (typeof pane)[] = $derived(source.logs === undefined 
           {/if}
         </div>
         <BranchDetails branch={subject} {prediction}><ExitStack {bus} branch={subject} /></BranchDetails>
-        {#if selected !== undefined && predictionError !== ''}
+        {#if predictionError !== undefined}
           <p class="bad" role="alert">The effect of a crash is unknown: {predictionError}</p>
         {/if}
       </section>
@@ -163,7 +149,7 @@ const paneTitles: readonly (typeof pane)[] = $derived(source.logs === undefined 
       </div>
     {:else}
       <ol class="crashes" aria-label="The last crash of each child">
-        {#each crashes as crash (crash.id)}
+        {#each crashes.slice(0, crashesMax) as crash (crash.id)}
           <li>
             <button class="quiet" onclick={() => (selectedId = crash.id)}>
               <strong>{crash.name}</strong>
@@ -172,15 +158,18 @@ const paneTitles: readonly (typeof pane)[] = $derived(source.logs === undefined 
             </button>
           </li>
         {:else}
-          <li class="dim none">No child's last exit was a crash.</li>
+          <li class="dim none">No recent crashes.</li>
         {/each}
+        {#if crashes.length > crashesMax}
+          <li class="dim none">and {crashes.length - crashesMax} more</li>
+        {/if}
       </ol>
     {/if}
   </aside>
 </article>
 
 {#if dialogActor !== undefined}
-  <ControlDialog {bus} actor={dialogActor} onclose={() => (dialogActor = undefined)} />
+  <ControlDialog {bus} {rows} actor={dialogActor} onclose={() => (dialogActor = undefined)} />
 {/if}
 
 <style>

@@ -154,7 +154,7 @@ $effect(() => {
 {/snippet}
 
 {#if dialogActor !== undefined}
-  <ControlDialog {bus} actor={dialogActor} onclose={() => (dialogActor = undefined)} />
+  <ControlDialog {bus} {rows} actor={dialogActor} onclose={() => (dialogActor = undefined)} />
 {/if}
 
 <style>

@@ -17,6 +17,7 @@ export interface ActorRow {
   readonly value?: unknown;
   readonly status: string;
   readonly restarts: number;
+  readonly incarnation?: number;
   /** The number of queued messages. */
   readonly mailbox: number;
   /** The total number of messages received. */
@@ -136,6 +137,7 @@ const buildRow = (
     controller,
     hasKeys,
     usage: child.usage,
+    incarnation: child.incarnation,
     value: child.value,
     title: id,
     name: id.slice(id.lastIndexOf('/') + 1),

@@ -1,9 +1,11 @@
 <script lang="ts">
 /** Shows the pending work of a durable actor or job, and lets an operator end a task or a job that hangs. */
-import { errorText } from '../../../../protocol/errors.ts';
 import type { PendingWork, WorkItem } from '../../../../protocol/supervisor/verbs.ts';
 import { interruptionText, unfinishedJobStates, workDetails } from '../../../../protocol/supervisor/workText.ts';
 import { eventText } from '../../../chart/wording.ts';
+import { Command } from '../../commands/command.svelte.ts';
+import OutcomeText from '../../commands/OutcomeText.svelte';
+import { sendEvent } from '../../commands/sendEvent.ts';
 import { poll } from '../../poll.ts';
 import type { ActorDataSource } from '../../source.ts';
 import { countText, dateTimeText, relativeTimeText } from '../../text.ts';
@@ -18,13 +20,13 @@ const refreshMs = 2_000;
 
 let pending = $state.raw<PendingWork>();
 let errorMessage = $state('');
-/** The result of the last button. Changing it reloads the list. */
-let outcome = $state.raw<{ readonly id: string; readonly text: string }>();
+const command = new Command();
 const items = $derived(pending?.work ?? []);
 
 $effect(() => {
   const requestedId = id;
-  void outcome;
+  // Each outcome reloads the list.
+  void command.outcome;
   const refresh = async (): Promise<void> => {
     const reply = await source.pending?.(requestedId);
     if (requestedId === id) pending = reply;
@@ -34,32 +36,39 @@ $effect(() => {
 
 const timeText = (atMs: number): string => `${relativeTimeText(atMs)}, at ${dateTimeText(atMs)}`;
 
-const end = async (question: string, action: () => Promise<string>): Promise<void> => {
-  if (confirm(question)) outcome = { id, text: await action().catch(errorText) };
-};
-const cancel = ({ name }: WorkItem): Promise<void> =>
-  end(`Cancel the job ${name}?`, () => source.send(id, { type: 'cancel' }).then(() => `Cancelled ${name}.`));
-const interrupt = ({ name, id: path = name }: WorkItem): Promise<void> =>
-  end(
-    `Interrupt the task ${name}?`,
-    async () => `Interrupted ${name}: ${interruptionText(await source.interrupt?.(id, path))}.`,
-  );
+// Both functions keep the actor's id, because the page can change while the dialog is open.
+const cancel = ({ name }: WorkItem, actorId: string): Promise<unknown> =>
+  command.run((requestId) => sendEvent(source, actorId, { type: 'cancel' }, requestId), {
+    confirm: {
+      question: `Cancel the job ${name}?`,
+      loss: 'Its unfinished work is lost, and it is not retried.',
+      action: 'Cancel job',
+    },
+  });
+const interrupt = ({ name, id: path = name }: WorkItem, actorId: string): Promise<unknown> =>
+  command.run(async () => `Interrupted ${name}: ${interruptionText(await source.interrupt?.(actorId, path))}.`, {
+    confirm: {
+      question: `Interrupt the task ${name}?`,
+      loss: 'The result of this attempt is lost.',
+      action: 'Interrupt',
+    },
+  });
 </script>
 
 {#if errorMessage !== ''}
   <p class="bad" role="alert">{errorMessage}</p>
 {/if}
-{#if outcome?.id === id}
-  <p class="warn" role="status">{outcome.text}</p>
-{/if}
+<OutcomeText outcome={command.outcome} />
 <ul>
   {#each items as item}
     {@const { kind, lastError } = item}
     <li>
       {#if source.mayControl && kind === 'job' && unfinishedJobStates.includes(item.state)}
-        <button onclick={() => cancel(item)}>Cancel job</button>
+        <button disabled={command.isRunning} onclick={() => cancel(item, id)}>Cancel job</button>
       {:else if source.mayControl && kind === 'task' && item.state === 'running' && pending?.work !== undefined}
-        <button aria-label="Interrupt {item.name}" onclick={() => interrupt(item)}>Interrupt</button>
+        <button aria-label="Interrupt {item.name}" disabled={command.isRunning} onclick={() => interrupt(item, id)}>
+          Interrupt
+        </button>
       {/if}
       <span class="dim">{kind}</span>
       <strong>{kind === 'timer' ? eventText({ type: item.name }) : item.name}</strong>

@@ -1,17 +1,20 @@
 <script lang="ts">
 /** The form for sending an event. It previews the resulting state before the event is sent. */
 import { untrack } from 'svelte';
-import { errorText } from '../../../../protocol/errors.ts';
-import { reportText } from '../../../../protocol/supervisor/reportText.ts';
 import { stateText } from '../../../../protocol/supervisor/withoutSchemas.ts';
 import { activePaths, availableTransitions } from '../../../chart/activity.ts';
 import type { Statechart } from '../../../chart/statechart.ts';
 import { readOnlyAdvice } from '../../accessText.ts';
-import type { ActorDataSource, ActorEvent, ActorInfo, EventPreview } from '../../source.ts';
+import { Command } from '../../commands/command.svelte.ts';
+import OutcomeText from '../../commands/OutcomeText.svelte';
+import { Preview } from '../../commands/preview.svelte.ts';
+import { sendEvent } from '../../commands/sendEvent.ts';
+import type { ActorDataSource, ActorInfo, EventPreview } from '../../source.ts';
 import type { Step } from '../timeline/history.ts';
 import {
   describePossibleOutcomes,
   type EventChoice,
+  type EventDraft,
   examplePayloadOf,
   listEventChoices,
   parseEventDraft,
@@ -37,11 +40,7 @@ const debounceMs = 250;
 /** The minimum time between previews, because some actors change state constantly. */
 const previewIntervalMs = 1_000;
 
-let payloadText = $state('{}');
-let preview = $state.raw<EventPreview>();
-let errorMessage = $state.raw('');
-let confirmation = $state.raw('');
-let isSending = $state.raw(false);
+const command = new Command();
 let previewedState = $state.raw<unknown>();
 
 const transitions = $derived(chart === undefined ? [] : availableTransitions(chart, value));
@@ -51,19 +50,22 @@ const groups = $derived([
   { title: 'Internal (preview only)', choices: choices.filter(({ isSendable }) => !isSendable) },
 ]);
 const isSendable = $derived(actorInfo.operable.includes(type));
-const draft = $derived(parseEventDraft(type, payloadText));
+/** A new object for each event type, so that selecting another type always resets the payload. */
+const example = $derived.by(() => {
+  const selectedType = type;
+  return { text: untrack(() => examplePayloadOf(selectedType, steps)) };
+});
+let payloadText = $derived(example.text);
+const draft = $derived(parseEventDraft(type, payloadText, example.text));
 const possibleOutcomes = $derived(describePossibleOutcomes(type, transitions));
+const previewRequest = new Preview<EventDraft, EventPreview | undefined>(() => draft);
+const preview = $derived(previewRequest.state.shown?.result);
 
 $effect(() => {
   // If the new state ignores the event just sent, the form selects an event that it accepts.
-  const isNowIgnored = confirmation !== '' && !choices.some((choice) => choice.type === type && choice.isHandled);
+  const isNowIgnored =
+    command.outcome?.kind === 'succeeded' && !choices.some((choice) => choice.type === type && choice.isHandled);
   if ((type === '' || isNowIgnored) && choices[0] !== undefined) ontype(choices[0].type);
-});
-$effect(() => {
-  payloadText = examplePayloadOf(
-    type,
-    untrack(() => steps),
-  );
 });
 
 let timer: ReturnType<typeof setTimeout> | undefined;
@@ -78,67 +80,31 @@ $effect(() => () => clearTimeout(timer));
 
 $effect(() => {
   void previewedState;
-  errorMessage = '';
   if (type === '' || !('event' in draft)) return;
   const { event } = draft;
-  let isClosed = false;
-  const debounceTimer = setTimeout(() => {
-    source.preview(actorInfo.id, event).then(
-      (result) => {
-        if (!isClosed) showPreview(result);
-      },
-      (error: unknown) => {
-        if (isClosed) return;
-        showPreview(undefined);
-        errorMessage = errorText(error);
-      },
-    );
-  }, debounceMs);
-  return () => {
-    isClosed = true;
-    clearTimeout(debounceTimer);
-  };
+  const debounceTimer = setTimeout(() => previewRequest.load(() => source.preview(actorInfo.id, event)), debounceMs);
+  return () => clearTimeout(debounceTimer);
 });
-$effect(() => () => onpreview([]));
+$effect(() => {
+  onpreview(preview?.changed === true ? activePaths(preview.value) : []);
+  return () => onpreview([]);
+});
 
-const showPreview = (result: EventPreview | undefined): void => {
-  preview = result;
-  onpreview(result?.changed === true ? activePaths(result.value) : []);
-};
-
-let hasNoEffect = $state.raw(false);
-const send = async (event: ActorEvent): Promise<void> => {
-  isSending = true;
-  confirmation = '';
-  errorMessage = '';
-  try {
-    const report = await source.send(actorInfo.id, event);
-    hasNoEffect = report !== undefined && ['rejected', 'unhandled', 'failed'].includes(report.effect);
-    confirmation = `${event.type} was sent${report === undefined ? '' : `: ${reportText(report)}`}.`;
-    onsent();
-  } catch (error) {
-    errorMessage = errorText(error);
-  } finally {
-    isSending = false;
-  }
-};
-const onsubmit = (submitEvent: SubmitEvent): void => {
+const submit = async (submitEvent: SubmitEvent, sent: EventDraft): Promise<void> => {
   submitEvent.preventDefault();
-  if ('event' in draft) void send(draft.event);
+  const { id } = actorInfo;
+  const send = async (requestId: string) =>
+    'event' in sent ? sendEvent(source, id, sent.event, requestId) : Promise.reject(new Error(sent.errorMessage));
+  if ((await command.run(send, { inputs: [id, sent] }))?.kind === 'succeeded') onsent();
 };
 
 // ── Restarting a simulation ─────────────────────────────────────────────────
 
 let input = $state('{}');
-const restart = (submitEvent: SubmitEvent): void => {
-  submitEvent.preventDefault();
-  const inputDraft = parseEventDraft('xstate.init', `{"input": ${input}}`);
-  if ('event' in inputDraft) void send(inputDraft.event);
-  else errorMessage = inputDraft.errorMessage;
-};
+const inputDraft = $derived(parseEventDraft('xstate.init', `{"input": ${input}}`));
 
 const selectEventType = (next: string): void => {
-  confirmation = '';
+  command.outcome = undefined;
   ontype(next);
 };
 const optionLabel = ({ type: name, isHandled }: EventChoice): string =>
@@ -148,7 +114,7 @@ const optionLabel = ({ type: name, isHandled }: EventChoice): string =>
 {#if choices.length === 0}
   <p class="dim">The actor accepts no events in its current state.</p>
 {:else}
-  <form {onsubmit}>
+  <form onsubmit={(event) => submit(event, draft)}>
     <label for="event-type">Event</label>
     <select id="event-type" value={type} onchange={({ currentTarget }) => selectEventType(currentTarget.value)}>
       {#each groups.filter((group) => group.choices.length > 0) as group (group.title)}
@@ -174,8 +140,10 @@ const optionLabel = ({ type: name, isHandled }: EventChoice): string =>
     <div id="event-outcome" role="status">
       {#if 'errorMessage' in draft}
         <p class="bad">{draft.errorMessage}</p>
-      {:else if errorMessage !== ''}
-        <p class="bad">{errorMessage}</p>
+      {:else if previewRequest.state.errorMessage !== undefined}
+        <p class="bad">{previewRequest.state.errorMessage}</p>
+      {:else if preview?.needsPayload}
+        <p class="warn">The actor uses this event's payload, which is empty.</p>
       {:else if preview?.changed === false}
         <p>The actor would ignore this event in its current state.</p>
       {:else if preview !== undefined}
@@ -198,23 +166,21 @@ const optionLabel = ({ type: name, isHandled }: EventChoice): string =>
       <p class="note">This event is internal: only other actors can send it.</p>
     {/if}
     <div class="end">
-      <button class="primary" disabled={!source.mayControl || !isSendable || !('event' in draft) || isSending}>
+      <button class="primary" disabled={!source.mayControl || !isSendable || !('event' in draft) || command.isRunning}>
         Send
       </button>
-      {#if confirmation !== ''}
-        <span class={hasNoEffect ? 'warn' : 'good'} role="status">{confirmation}</span>
-      {/if}
     </div>
   </form>
 {/if}
+<OutcomeText outcome={command.outcome} />
 
 {#if actorInfo.isSimulated}
   <details>
     <summary>Restart with different input</summary>
-    <form onsubmit={restart}>
+    <form onsubmit={(event) => submit(event, inputDraft)}>
       <label for="input">Input (JSON)</label>
       <textarea id="input" rows="3" spellcheck="false" bind:value={input}></textarea>
-      <div class="end"><button>Restart</button></div>
+      <div class="end"><button disabled={command.isRunning}>Restart</button></div>
     </form>
   </details>
 {/if}

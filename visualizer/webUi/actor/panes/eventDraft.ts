@@ -9,7 +9,17 @@ import type { Step } from '../timeline/history.ts';
 
 export type EventDraft = { readonly event: ActorEvent } | { readonly errorMessage: string };
 
-export const parseEventDraft = (type: string, fields: string): EventDraft => {
+const matchingPaths = (data: object, pattern: RegExp, prefix = ''): readonly string[] =>
+  Object.entries(data).flatMap(([name, value]) => {
+    if (pattern.test(name) || (typeof value === 'string' && pattern.test(value))) return prefix + name;
+    return typeof value === 'object' && value !== null ? matchingPaths(value, pattern, `${prefix}${name}.`) : [];
+  });
+
+/**
+ * Refuses the marks that `toBoundedPlainData` leaves in place of secrets, truncated parts and getters that threw.
+ * @param example the text with which the form was filled. If it has no ellipsis, an ellipsis is the user's own text.
+ */
+export const parseEventDraft = (type: string, fields: string, example = ''): EventDraft => {
   if (fields.trim() === '') return { event: { type } };
   let value: unknown;
   try {
@@ -25,7 +35,10 @@ export const parseEventDraft = (type: string, fields: string): EventDraft => {
   const payloadType = (value as { type?: unknown }).type;
   if (payloadType !== undefined && payloadType !== type)
     return { errorMessage: 'Remove "type" from the payload, and select the event type above.' };
-  return { event: { ...value, type } };
+  const marks = example.includes('…') ? /\[redacted\]|^\(unreadable\)$|…$/ : /\[redacted\]|^\(unreadable\)$/;
+  const paths = matchingPaths(value, marks);
+  if (paths.length === 0) return { event: { ...value, type } };
+  return { errorMessage: `Enter the real value of ${paths.join(', ')}. The value shown is redacted or truncated.` };
 };
 
 /** Default payloads for the results of invoked actors, which the user supplies in a simulation. */
