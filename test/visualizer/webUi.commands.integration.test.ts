@@ -205,6 +205,7 @@ describe('a cluster', () => {
       const oldPid = await pidOf(server);
       await button(page, `Control ${server}`).click();
       await page.getByRole('dialog').getByText('If it crashes').waitFor();
+      expect(await page.evaluate('document.activeElement.textContent')).toBe('Cancel');
       await button(page, 'Kill').click();
       // The reply does arrive if neither the host nor the web UI is connected to this server.
       const dialog = page.getByRole('dialog');

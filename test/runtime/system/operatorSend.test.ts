@@ -71,7 +71,7 @@ const setUp = async (kind: 'actor' | 'keyed' | 'singleton', storage: StorageKind
     return (await letters())[0]!;
   };
   await send('touch');
-  return { ...deployment, shop, order, children, owner, process, ask, send, letters, fail };
+  return { ...deployment, shop, order, children, owner, process, bus, address, ask, send, letters, fail };
 };
 
 const durableKinds = (['keyed', 'singleton'] as const).flatMap((kind) =>
@@ -244,14 +244,15 @@ test('live.watch accepts the name or the id of an actor', async () => {
 
 describe.each(['actor', 'keyed', 'singleton'] as const)('a request ID (%s)', (kind) => {
   test('delivers one event, whether it is repeated at once or later', async () => {
-    const { shop, ask, send } = await setUp(kind, 'a broker');
-    const pay = (requestId: string) => ask('actor.send', { event: { type: 'pay' }, requestId });
-    const [first, second] = await Promise.all([pay('a'), pay('a')]);
+    const { shop, bus, address, settle, send } = await setUp(kind, 'a broker');
+    const pay = (requestId: string) =>
+      askVerb(bus, 'one', 'actor.send', { ...address, event: { type: 'pay' }, requestId });
+    const [first, second] = await settle(Promise.all([pay('a'), pay('a')]));
     expect(second).toEqual(first);
     await send('refund');
-    expect(await pay('a')).toEqual(first);
+    expect(await settle(pay('a'))).toEqual(first);
     expect(shop.charges).toBe(1);
-    await pay('b');
+    await settle(pay('b'));
     expect(shop.charges).toBe(2);
   });
 });
@@ -259,9 +260,9 @@ describe.each(['actor', 'keyed', 'singleton'] as const)('a request ID (%s)', (ki
 test('a keyed actor recognises a request ID that its process has forgotten', { tags: 'slow' }, async () => {
   const { shop, ask } = await setUp('keyed', 'a broker');
   await ask('actor.send', { event: { type: 'pay' }, requestId: 'a' });
+  await ask('actor.send', { event: { type: 'refund' } });
   for (let count = 0; count < 100; count++)
     await ask('actor.send', { event: { type: 'touch' }, requestId: `${count}` });
-  await ask('actor.send', { event: { type: 'refund' } });
   await ask('actor.send', { event: { type: 'pay' }, requestId: 'a' });
   expect(shop.charges).toBe(1);
 });

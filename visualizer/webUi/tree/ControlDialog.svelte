@@ -54,7 +54,7 @@ const isSent = $derived(command.outcome !== undefined && command.outcome.kind !=
   {:catch error}
     <p class="bad" role="alert">{uiErrorText(error)}</p>
   {/await}
-  {#if !isDown(actor)}
+  {#if !isDown(actor) && !isSent}
     <p>Restart, Stop and Kill discard all of its state that is not stored.</p>
   {/if}
   <OutcomeText outcome={command.outcome} />
@@ -67,6 +67,7 @@ const isSent = $derived(command.outcome !== undefined && command.outcome.kind !=
       <button class="bad" disabled={command.isRunning} onclick={() => sendCommand('kill')}>Kill</button>
     {/if}
     <span class="space"></span>
-    <button onclick={onclose}>{isSent || command.isRunning ? 'Close' : 'Cancel'}</button>
+    <!-- svelte-ignore a11y_autofocus (a repeated Enter must not run a command) -->
+    <button autofocus onclick={onclose}>{isSent || command.isRunning ? 'Close' : 'Cancel'}</button>
   </div>
 </dialog>

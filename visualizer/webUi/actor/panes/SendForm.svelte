@@ -113,6 +113,7 @@ const optionLabel = ({ type: name, isHandled }: EventChoice): string =>
 
 {#if choices.length === 0}
   <p class="dim">The actor accepts no events in its current state.</p>
+  <OutcomeText outcome={command.outcome} />
 {:else}
   <form onsubmit={(event) => submit(event, draft)}>
     <label for="event-type">Event</label>
@@ -169,10 +170,10 @@ const optionLabel = ({ type: name, isHandled }: EventChoice): string =>
       <button class="primary" disabled={!source.mayControl || !isSendable || !('event' in draft) || command.isRunning}>
         Send
       </button>
+      <OutcomeText outcome={command.outcome} />
     </div>
   </form>
 {/if}
-<OutcomeText outcome={command.outcome} />
 
 {#if actorInfo.isSimulated}
   <details>
