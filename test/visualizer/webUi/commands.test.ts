@@ -14,6 +14,7 @@ test.each([
   ['unknown', new BusUnavailableError('the connection was lost')],
   ['unknown', new UnitStateError('a/b', 'did not acknowledge the event', { outcome: 'unknown' })],
   ['failed', new UnitStateError('a/b', 'is not running')],
+  ['failed', new BusUnavailableError('not connected, so nothing was sent')],
   ['failed', new NoRespondersError('a', 'actor.send')],
 ])('the outcome is %s after "%s"', (kind, error) => {
   expect(outcomeOfError(error).kind).toBe(kind);

@@ -27,7 +27,8 @@ export const unconfirmedCodes = ['ASK_TIMEOUT', 'BUS_UNAVAILABLE', 'REPLY_INVALI
 export const outcomeOfError = (error: unknown): Outcome => {
   const text = uiErrorText(error);
   const { status, code = '', details }: Partial<IsochronError> = error instanceof IsochronError ? error : {};
-  return status === 504 || unconfirmedCodes.includes(code) || details?.outcome === 'unknown'
+  const isUnconfirmed = status === 504 || unconfirmedCodes.includes(code) || details?.outcome === 'unknown';
+  return isUnconfirmed && !text.endsWith('nothing was sent')
     ? { kind: 'unknown', text: `The outcome is unknown, so check it before you try again: ${text}` }
     : { kind: 'failed', text };
 };
