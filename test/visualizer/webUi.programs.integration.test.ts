@@ -93,10 +93,10 @@ it.concurrent('shows the steps that a program took before it was opened, and fol
       'COUPON total: 8 → -12',
       'done total: -12 → -3',
     ]);
-  first.kill();
-  await page.getByText('shop.mjs ended unexpectedly').waitFor();
+  first.kill('SIGINT');
+  await page.getByText('shop.mjs ended without an exit code (Ctrl-C').waitFor();
   const second = start();
-  await page.getByText('shop.mjs ended unexpectedly').waitFor({ state: 'detached' });
+  await page.getByText('shop.mjs ended without an exit code (Ctrl-C').waitFor({ state: 'detached' });
   await page.keyboard.press('/');
   await page.getByRole('combobox').fill('shop.mjs/checkout');
   await page.getByRole('option', { name: 'paid' }).waitFor();

@@ -17,13 +17,13 @@ export const describeRunEnd = ({
   if (outlivedServer) return 'was still running when the web UI server stopped';
   if (end?.error !== undefined) return `ended with ${errorSummary(end.error)}`;
   if (end !== undefined) return end.code === 0 ? 'ended normally' : `ended with exit code ${end.code}`;
-  if (reportsExit) return 'ended unexpectedly (killed or out of memory)';
+  // Node.js runs no code when a signal ends it, and a signal handler would keep Ctrl-C from ending an endless loop.
+  if (reportsExit) return 'ended without an exit code (Ctrl-C or another signal)';
   return runtime === 'browser' ? 'ended because its browser tab was closed or reloaded' : 'ended';
 };
 
-/** Whether the process exited with a non-zero code, or disconnected without sending its expected exit report. */
-export const endedAbnormally = ({ end, isCutOff: outlivedServer, tellsEnd: reportsExit }: ProgramView): boolean =>
-  outlivedServer !== true && (end === undefined ? reportsExit === true : end.code !== 0);
+/** Whether the process is known to have exited with a non-zero code. */
+export const endedAbnormally = ({ end }: ProgramView): boolean => end !== undefined && end.code !== 0;
 
 // ── Selecting runs ──────────────────────────────────────────────────────────
 
