@@ -258,7 +258,7 @@ const selectStep = (target: Step | { readonly atMs: number }): void => {
 };
 /** Replays a simulated machine up to the selected step, and continues from there. */
 const continueFromStep = (): Promise<unknown> =>
-  source.send(id, { type: 'xstate.init', until: recorder.step?.atMs }).catch((error) => {
+  source.send(id, { type: 'xstate.init', until: recorder.step?.atMs }).then(recorder.goLive, (error) => {
     errorMessage = errorText(error);
   });
 
