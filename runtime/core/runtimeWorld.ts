@@ -21,6 +21,9 @@ export type Observer = (
   sentEvent?: AnyEventObject,
 ) => void;
 
+/** Publishes a keyed actor's steps. The promise resolves once they are committed, with the version of its state. */
+export type Viewer = (committed: Promise<{ steps: readonly Parameters<Observer>[]; version: number }>) => void;
+
 export interface RuntimeWorld extends World {
   /** The retained values that the actors of this node publish to each other. */
   readonly facts: FactBoard;
@@ -28,6 +31,8 @@ export interface RuntimeWorld extends World {
   readonly memory: MemoStore;
   /** Returns the observer of the child with this id. Called once per incarnation. */
   readonly observerOf: (id: string) => Observer | undefined;
+  /** Returns undefined unless a remote viewer, such as the web UI, is watching this keyed actor. */
+  readonly viewerOf?: (id: string) => Viewer | undefined;
   /** The lifecycle events of the other actors. Absent outside a system. */
   readonly notices?: Pick<Notices, 'hear'>;
   /** Whether the whole system has been asked to stop. */

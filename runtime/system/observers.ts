@@ -10,7 +10,7 @@ import { Timeout } from '../../timing/timeout.ts';
 import { guardListener } from '../base/asyncContext.ts';
 import type { ChildHandle } from '../core/child/child.ts';
 import type { MachineView } from '../core/machine/view.ts';
-import type { Observer } from '../core/runtimeWorld.ts';
+import type { Observer, Viewer } from '../core/runtimeWorld.ts';
 import { idPartOf } from '../durable/record.ts';
 import { LivePublisher } from '../inspect/livePublisher.ts';
 import type { Destination } from '../supervisor/destination.ts';
@@ -21,6 +21,7 @@ interface WatchLease {
   readonly publisher: LivePublisher;
   readonly release: () => void;
   readonly expiry: Timeout;
+  readonly viewer: Viewer;
 }
 
 /** The payload of a `live.watch` request. */
@@ -114,6 +115,10 @@ export class Observers {
     };
   }
 
+  viewerOf(id: string): Viewer | undefined {
+    return this.#leases.get(id)?.viewer;
+  }
+
   /**
    * Publishes an actor's dispatches for `ttlMs`, or renews that lease. The current state is published first, and again
    * for each new viewer.
@@ -143,7 +148,18 @@ export class Observers {
 
   #createLease(id: string, actor: string, key: string | undefined): WatchLease {
     const publisher = new LivePublisher(this.#world, actor, { actor: id, ...(key !== undefined && { key }) });
-    const unwatch = this.watch(id, (event, snapshot, taken) => publisher.publishStep(event, snapshot, taken));
+    // A keyed actor's record does not hold its events. It is published only if the steps that led to it are not.
+    let publishedVersion = -1;
+    let pendingCommits = 0;
+    const publish: Observer = (event, snapshot, taken) => publisher.publishStep(event, snapshot, taken);
+    const viewer: Viewer = async (committed) => {
+      pendingCommits++;
+      // The steps of a failed commit never took effect.
+      const { steps, version } = await committed.catch(() => ({ steps: [], version: -1 }));
+      for (const step of steps) publish(...step);
+      publishedVersion = version;
+      pendingCommits--;
+    };
     const unsubscribe = this.#directory.notices.hear(id, (notice) => {
       if (notice.type === 'started') void this.#showCurrent(id, (view) => publisher.publishState(view));
       if (notice.type === 'ended') publisher.publishExit(notice.reason);
@@ -153,8 +169,11 @@ export class Observers {
       unsubscribe();
       publisher.close();
     };
-    const lease: WatchLease = { publisher, release, expiry: new Timeout(this.#world.clock) };
+    const lease: WatchLease = { publisher, release, viewer, expiry: new Timeout(this.#world.clock) };
     this.#leases.set(id, lease);
+    const unwatch = this.watch(id, (event, view, taken) => {
+      if (pendingCommits === 0 && (view.version ?? 0) > publishedVersion) publish(event, view, taken);
+    });
     return lease;
   }
 

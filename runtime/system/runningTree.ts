@@ -67,6 +67,7 @@ export class RunningTree {
       facts: this.facts,
       memory: this.memory,
       observerOf: (id) => this.watching.observerOf(id),
+      viewerOf: (id) => this.watching.viewerOf(id),
       notices: { hear: (id, listener) => this.notices.hear(id, listener) },
       holders: logsSlowDispatches ? new SlowDispatchMonitor(world.clock, world.log) : undefined,
       isStopping: () => this.isStopping,

@@ -35,7 +35,7 @@ import {
   internalEnvelope,
   isHandled,
 } from '../../core/messaging/envelope.ts';
-import type { RuntimeWorld } from '../../core/runtimeWorld.ts';
+import type { Observer, RuntimeWorld } from '../../core/runtimeWorld.ts';
 import { StateUnreadableError } from '../../core/state/durable.ts';
 import {
   finalStateOf,
@@ -64,7 +64,7 @@ import { creationEvent, findRefusal } from './firstEvent.ts';
 import type { MachineRun, RunOwner } from './machineRun.ts';
 import type { KeyedSettings } from './options.ts';
 import { PendingReply } from './pendingReply.ts';
-import { encodeSavedView, encodeView } from './remoteViews.ts';
+import { encodeSavedView, encodeView, withoutUnstoredFields } from './remoteViews.ts';
 import { resultLifetimeMinMs, retentionOf } from './retention.ts';
 
 /** The services and settings that all running machines of one actor definition share. */
@@ -121,6 +121,8 @@ export class KeyedMachine implements Runner, RunOwner, ChildHooks {
   /** The encoded input of the request that is creating, or has created, the actor. */
   #input: unknown;
   #isTentative = false;
+  /** The steps of the current dispatch. Undefined until a remote viewer watches. */
+  #viewedSteps: Parameters<Observer>[] | undefined;
   /** Until this time on the monotonic clock, a new final state does not expire, however long its commit has taken. */
   #keepsResultUntilMs = Number.NEGATIVE_INFINITY;
 
@@ -455,7 +457,7 @@ export class KeyedMachine implements Runner, RunOwner, ChildHooks {
       ...host.world,
       clock: partition.clock,
       store: this.stored.store,
-      observerOf: () => record.history?.observe,
+      observerOf: () => this.#createObserver(),
       holders: host.hangWatch.createDispatchHooks(host.world.holders, token, () => this.#currentDispatch),
     };
     const input = this.#input ?? this.stored.input;
@@ -467,6 +469,23 @@ export class KeyedMachine implements Runner, RunOwner, ChildHooks {
       transaction: this,
       deployedAtMs: record.store.has(record.stateKey) ? host.deployedAtMsOf(partition) : undefined,
     });
+  }
+
+  /** Called when a remote viewer may have come or gone. */
+  updateObserver(): void {
+    if (this.#instance instanceof Instance) this.#instance.watch(this.#createObserver());
+  }
+
+  #createObserver(): Observer | undefined {
+    const { world, settings } = this.#options.host;
+    if (world.viewerOf?.(this.id) === undefined) return this.record.history?.observe;
+    this.#viewedSteps ??= [];
+    return (event, view, taken, isEmitted) => {
+      this.record.history?.observe(event, view, taken, isEmitted);
+      // A viewer sees no payload that `sanitize` may have to change, and no more of the state than the store holds.
+      const shownEvent = settings.sanitize === undefined ? event : { type: event.type, cut: true };
+      if (!isEmitted) this.#viewedSteps?.push([shownEvent, withoutUnstoredFields(view, settings.definition), taken]);
+    };
   }
 
   pause(): void {
@@ -566,10 +585,15 @@ export class KeyedMachine implements Runner, RunOwner, ChildHooks {
     if (this.#isTentative) return;
     this.record.history?.recordSuccess();
     this.record.acceptDispatch();
+    if (!this.#viewedSteps?.length) return;
+    const steps = this.#viewedSteps.splice(0);
+    const viewer = this.#options.host.world.viewerOf?.(this.id);
+    viewer?.(this.whenCommitted().then(() => ({ steps, version: this.record.version })));
   }
 
   discardDispatch(): void {
     this.record.discardDispatch();
+    this.#viewedSteps?.splice(0);
     this.record.history?.recordFailure();
   }
 
