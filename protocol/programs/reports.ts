@@ -109,3 +109,11 @@ export const previewReplySchema = z.object({
   found: z.union([previewSchema, z.object({ error: z.string() })]),
 });
 export type PreviewReply = z.infer<typeof previewReplySchema>;
+
+/** What keeps a machine's recorded steps from being replayed in a test. */
+export interface ReplayLimits {
+  /** Whether the machine has history states or sends to its children, neither of which a recorded state includes. */
+  readonly needsStart?: boolean;
+  /** Why no recording of the machine can be replayed. */
+  readonly obstacle?: string | undefined;
+}

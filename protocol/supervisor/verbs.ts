@@ -356,6 +356,7 @@ const snapshotSchema = z.looseObject({
   tags: z.array(z.string()).optional(),
   status: z.string().optional().describe('`active`, `done`, `error` or `stopped`.'),
   context: z.unknown().optional().describe("The context as plain data. '…' replaces omitted parts."),
+  types: z.record(z.string(), z.string()).optional().describe('The original type of each converted value, by path.'),
   stack: stackSchema,
   cut: truncatedFlagSchema,
 });
@@ -716,7 +717,7 @@ export const supervisorMethods = {
   'actor.definition': {
     summary: "Returns an actor's statechart as data.",
     request: z.object({ id: actorIdSchema }),
-    reply: z.object({ id: z.string(), actor: z.string(), definition: z.unknown() }),
+    reply: z.object({ id: z.string(), actor: z.string(), definition: z.unknown(), replay: z.unknown().optional() }),
     ...readOnlyMethodOptions,
   },
   'actor.preview': {

@@ -12,6 +12,7 @@ import type { TakenTransition } from '../core/machine/xstatePrivate.ts';
 import { eventSourceOf } from '../core/messaging/recipient.ts';
 import { toBoundedPlainData } from '../observability/plain.ts';
 import type { World } from '../world/world.ts';
+import { originalTypesOf } from './originalTypes.ts';
 
 /**
  * Maximum size of a published context. It is 1/16 of the largest NATS message, and already more than a person can read.
@@ -75,7 +76,8 @@ export class LivePublisher {
     const isWithinRate = this.#throttleDelayMs() === 0;
     const payload = isWithinRate ? this.#truncate(event, eventBytesMax).value : { type: event.type, cut: true };
     this.#enqueue('@xstate.event', { event: payload, source: eventSourceOf(event) });
-    this.#enqueue('@xstate.snapshot', { event: payload, snapshot: this.#serializeSnapshot(view, isWithinRate), taken });
+    const snapshot = this.#serializeSnapshot(view, isWithinRate, event, payload);
+    this.#enqueue('@xstate.snapshot', { event: payload, snapshot, taken });
     const waitMs = this.#writeBudgetUsedUntilMs - immediateWritesMax * writeIntervalMs - this.#world.clock.elapsed();
     if (waitMs <= 0) this.#flush();
     else if (!this.#writeTimer.isPending) this.#writeTimer.start(waitMs, () => this.#flush());
@@ -125,13 +127,14 @@ export class LivePublisher {
     }
   }
 
-  #serializeSnapshot(view: MachineView, withContext: boolean): object {
+  #serializeSnapshot(view: MachineView, withContext: boolean, event?: AnyEventObject, eventCopy?: unknown): object {
     const { value, tags, context, status } = view;
     this.#lastPublishedState = { value, tags };
     const state = { value, tags: [...tags], status };
     if (!withContext) return { ...state, cut: true };
     const { value: contextCopy, isCut } = this.#truncate(context, contextBytesMax);
-    return { ...state, context: contextCopy, ...(isCut && { cut: true }) };
+    const types = originalTypesOf({ event, context }, { event: eventCopy, context: contextCopy });
+    return { ...state, context: contextCopy, ...types, ...(isCut && { cut: true }) };
   }
 
   #truncate(value: unknown, bytesMax: number): { readonly value: unknown; readonly isCut: boolean } {

@@ -145,7 +145,10 @@ export class Recorder {
       return;
     }
     trackedActor.pendingEvents.push(event);
-    if (existingActor === undefined) this.#addStep({ type: '@xstate.actor', trackedActor, snapshot });
+    // Only an actor that starts from its input has the `xstate.init` event in its first step.
+    const isFromInput = event.type === 'xstate.init' && Reflect.get(ref, 'options').snapshot === undefined;
+    const start = isFromInput ? event : undefined;
+    if (existingActor === undefined) this.#addStep({ type: '@xstate.actor', trackedActor, snapshot, event: start });
     else this.#addStep({ type: '@xstate.event', trackedActor, event, source: sender });
   }
 

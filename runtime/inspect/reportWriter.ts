@@ -7,6 +7,8 @@ import type { ProgramEnvelope, Report } from '../../protocol/programs/reports.ts
 import { isMachine } from '../core/definition/machineNames.ts';
 import { parentActorOf, type TakenTransition } from '../core/machine/xstatePrivate.ts';
 import { toBoundedPlainData, toPlainDefinition } from '../observability/plain.ts';
+import { originalTypesOf } from './originalTypes.ts';
+import { replayLimitsOf } from './replayLimits.ts';
 
 export interface RecorderOptions {
   /** The application's id, which is the prefix of its actors' ids. */
@@ -39,7 +41,7 @@ export interface InspectedStep {
   readonly type: '@xstate.actor' | '@xstate.event' | '@xstate.snapshot';
   readonly trackedActor: TrackedActor;
   readonly atMs: number;
-  readonly event?: AnyEventObject;
+  readonly event?: AnyEventObject | undefined;
   readonly source?: string | undefined;
   readonly snapshot?: Snapshot<unknown>;
   readonly taken?: readonly TakenTransition[];
@@ -134,15 +136,19 @@ export class ReportWriter {
     const { type, trackedActor, atMs, event, source, snapshot, taken: takenTransitions, actions, refusal } = step;
     const droppedSteps = snapshot === undefined ? 0 : trackedActor.droppedSteps;
     if (droppedSteps > 0) trackedActor.droppedSteps = 0;
+    const eventCopy = event && this.#serializeEvent(event);
+    const state = snapshot && this.#serializeSnapshot(trackedActor, snapshot, isLatest);
+    const types = state && originalTypesOf({ ...snapshot, event }, { ...state, event: eventCopy });
+    this.#remainingBytes -= JSON.stringify(types ?? '').length;
     return {
       v: 1,
       type,
       actor: trackedActor.id,
       atMs,
       ...(type === '@xstate.actor' && this.#describeActor(trackedActor.ref)),
-      ...(event !== undefined && { event: this.#serializeEvent(event) }),
+      ...(eventCopy !== undefined && { event: eventCopy }),
       ...(source !== undefined && { source }),
-      ...(snapshot !== undefined && { snapshot: this.#serializeSnapshot(trackedActor, snapshot, isLatest) }),
+      ...(state !== undefined && { snapshot: { ...state, ...types } }),
       ...(takenTransitions !== undefined && { taken: [...takenTransitions] }),
       ...(actions !== undefined && actions.length > 0 && { actions: [...actions] }),
       ...(refusal !== undefined && { refusal }),
@@ -168,7 +174,7 @@ export class ReportWriter {
     if (existingKey !== undefined) return existingKey;
     const key = `${this.#options.program}/machine-${++this.#lastDefinitionKey}`;
     this.#definitionKeys.set(machine.config, key);
-    this.#definitions[key] = toPlainDefinition(machine.config);
+    this.#definitions[key] = { ...(toPlainDefinition(machine.config) as object), replay: replayLimitsOf(machine) };
     return key;
   }
 
@@ -184,7 +190,7 @@ export class ReportWriter {
     isLatest: boolean,
   ): NonNullable<ProgramEnvelope['snapshot']> {
     const { value = null, tags = [], output, error } = snapshot;
-    const status = trackedActor.isStopped && snapshot.status === 'active' ? 'stopped' : snapshot.status;
+    const status = isLatest && trackedActor.isStopped && snapshot.status === 'active' ? 'stopped' : snapshot.status;
     const state = {
       value,
       tags: [...tags],

@@ -26,6 +26,8 @@ import { laneKeyOf } from '../durable/keyed/laneKeys.ts';
 import { initialViewOf } from '../durable/keyed/queries/initialView.ts';
 import { idPartOf, tokenOf } from '../durable/record.ts';
 import { DeadLetterQueue, LetterNotFoundError } from '../durable/requests.ts';
+import { originalTypesOf } from '../inspect/originalTypes.ts';
+import { replayLimitsOf } from '../inspect/replayLimits.ts';
 import { IsolatedChild } from '../isolation/isolatedUnit.ts';
 import { audit } from '../observability/audit.ts';
 import type { Check } from '../observability/health.ts';
@@ -45,6 +47,7 @@ import type { RunningTree } from './runningTree.ts';
 
 /** Maximum size of a history reply, which must fit into a 1 MiB message. */
 const historyBytesMax = 900_000;
+const hiddenDataLimits = { obstacle: '`sanitize` or `durable.except` keeps data out of the recording' };
 
 type Verb = keyof typeof supervisorMethods;
 type VerbRequest<V extends Verb> = z.infer<(typeof supervisorMethods)[V]['request']>;
@@ -124,7 +127,8 @@ export const serveSystemMethods = (
         current === undefined && baseDefinition.kind === 'actor'
           ? baseDefinition.definition
           : describeMachine(tree, id);
-      return { id, actor: name, definition: toPlainDefinition(machine.config) };
+      const replay = current?.unit?.byKey?.hidesData ? hiddenDataLimits : replayLimitsOf(machine);
+      return { id, actor: name, definition: toPlainDefinition(machine.config), replay };
     },
     'actor.preview': ({ payload: { id, event } }) => {
       const unit = findMachineHandle(tree, id);
@@ -262,11 +266,11 @@ const readWork = async (tree: RunningTree, world: World, { id, key }: VerbReques
 
 const toRedacted = <T>(value: T): T => toBoundedPlainData(value, historyBytesMax).value as T;
 
-const toRedactedStep = ({ event, snapshot, ...step }: HistoryStep): HistoryStep => ({
-  ...step,
-  event: toRedacted(event),
-  snapshot: { ...snapshot, context: toRedacted(snapshot.context) },
-});
+const toRedactedStep = ({ event, snapshot, ...step }: HistoryStep): HistoryStep => {
+  const copy = { event: toRedacted(event), context: toRedacted(snapshot.context) };
+  const types = originalTypesOf({ event, context: snapshot.context }, copy);
+  return { ...step, event: copy.event, snapshot: { ...snapshot, context: copy.context, ...types } };
+};
 
 /**
  * Applies an operator's edits to an event. The operator saw only a redacted copy, so every part that is unchanged from

@@ -84,13 +84,13 @@ export class ClusterSource implements ActorDataSource {
   async fetchInfo(id: string): Promise<ActorInfo> {
     const { node, child, key } = parseActorId(id);
     await this.#clusterWatch.firstPoll;
-    const [{ actor, definition }, history, snapshotReply] = await Promise.all([
+    const [{ actor, definition, replay }, history, snapshotReply] = await Promise.all([
       askVerb(this.#bus, node, 'actor.definition', { id: child }),
       // The history is optional, and a slow link has no capacity for it.
       this.#bus.slowDevices.names.has(node) ? undefined : this.#fetchHistory(id).catch(ignoreIsochronError),
       askVerb(this.#bus, node, 'actor.snapshot', { id: child, key }).catch((error: unknown) => ({ error })),
     ]);
-    const identity = { id, title: id, name: id, actor, definition };
+    const identity = { id, title: id, name: id, actor, definition: { ...(definition as object), replay } };
     const steps = history?.isKept ? history.steps : [];
     if ('error' in snapshotReply) {
       // An actor that is down has no snapshot, but its flight recorder still has its last steps.

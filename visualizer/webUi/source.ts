@@ -15,6 +15,8 @@ export interface ActorSnapshot {
   readonly error?: unknown;
   /** The error's stack, if a supervised actor has crashed. */
   readonly stack?: string | undefined;
+  /** The original types of the step's values by path, such as `Date` for `event.at`, or `lost` if one was redacted. */
+  readonly types?: Readonly<Record<string, string>> | undefined;
 }
 
 /** A message published by a watched actor. Nodes on other versions may omit or add fields. */

@@ -4,8 +4,8 @@ import { onMount } from 'svelte';
 import { errorText } from '../../../protocol/errors.ts';
 import { enteredStatesText, eventText } from '../../chart/wording.ts';
 import Rows from '../actor/Rows.svelte';
-import type { Step } from '../actor/timeline/history.ts';
-import { StepHistory } from '../actor/timeline/history.ts';
+import { lostPaths } from '../actor/timeline/generateTest.ts';
+import { type Step, StepHistory } from '../actor/timeline/history.ts';
 import type { Router } from '../router.svelte.ts';
 import type { ActorDataSource, ProgramRun } from '../source.ts';
 import { countText, dateTimeText, eventFieldsText, preciseTimeText } from '../text.ts';
@@ -60,14 +60,21 @@ onMount(() => {
   if (defaultRun !== undefined) void compare(defaultRun);
 });
 
-const isDifferent = ({ left, right }: AlignedPair<LabelledStep>): boolean => left === undefined || right === undefined;
+const payloadOf = ({ step }: LabelledStep): string => JSON.stringify(step.event ?? step.start?.input);
+const isDifferent = ({ left, right }: AlignedPair<LabelledStep>): boolean =>
+  left === undefined || right === undefined || payloadOf(left) !== payloadOf(right);
 const rows = $derived(
   pairs
     .map((pair, index) => ({ ...pair, index }))
     .filter(({ index }) => !isDifferencesOnly || pairs.slice(Math.max(0, index - 2), index + 3).some(isDifferent)),
 );
 const differenceCount = $derived(pairs.filter(isDifferent).length);
-const payloadText = ({ step }: LabelledStep): string => (step.event === undefined ? '' : eventFieldsText(step.event));
+const payloadText = ({ step }: LabelledStep): string => eventFieldsText(step.event ?? step.start ?? { type: '' });
+const sameText = $derived(
+  pairs.some(({ left }) => left !== undefined && lostPaths(left.step, 'event').length > 0)
+    ? 'No difference is visible, but some event data was redacted or not recorded.'
+    : 'Both runs took the same steps.',
+);
 </script>
 
 <div class="runs">
@@ -77,11 +84,7 @@ const payloadText = ({ step }: LabelledStep): string => (step.event === undefine
   {/if}
   {#if comparedRun !== undefined}
     <p>
-      <strong
-        >{differenceCount === 0
-          ? 'Both runs took the same steps.'
-          : `The runs differ in ${countText(differenceCount, 'step')}.`}</strong
-      >
+      <strong>{differenceCount > 0 ? `The runs differ in ${countText(differenceCount, 'step')}.` : sameText}</strong>
       <label><input type="checkbox" bind:checked={isDifferencesOnly}> Differences only</label>
     </p>
     <div class="heads dim">
@@ -92,7 +95,7 @@ const payloadText = ({ step }: LabelledStep): string => (step.event === undefine
         left,
         right,
       }: AlignedPair<LabelledStep> & { index: number })}
-        <div class="pair" class:same={left !== undefined && right !== undefined}>
+        <div class="pair" class:same={!isDifferent({ left, right })}>
           {#if left === undefined}
             <span></span>
           {:else}

@@ -10,6 +10,8 @@ export interface Step {
   readonly atMs: number;
   /** The event is undefined for a snapshot that was read on opening or after a reconnect. */
   readonly event: ActorEvent | undefined;
+  /** The `xstate.init` event with the input, if this step is known to be the actor's start. */
+  readonly start: ActorEvent | undefined;
   /** The sender of the event, if it is known. */
   readonly source: string | undefined;
   readonly snapshot: ActorSnapshot;
@@ -78,7 +80,8 @@ export class StepHistory {
     const source = envelope.sender ?? envelope.source ?? this.#pendingSender;
     this.#pendingSender = undefined;
     const bytes = next.bytes + sharedEvent.bytes;
-    const eventFields = { event: sharedEvent.value as ActorEvent, source, taken, refusal, isRecorded };
+    const start = type === '@xstate.actor' && this.#count === 1 ? event : undefined;
+    const eventFields = { event: sharedEvent.value as ActorEvent, start, source, taken, refusal, isRecorded };
     this.#push({ ...next, ...eventFields, number: this.#count, atMs, dropped: dropped + unsentCount, bytes });
     this.#evict();
   }
@@ -87,7 +90,8 @@ export class StepHistory {
   #mergeIntoLast(lastStep: Step, next: Pick<Step, 'snapshot' | 'isContextStale' | 'bytes'>): void {
     this.#steps.pop();
     this.#bytes -= lastStep.bytes;
-    this.#push({ ...lastStep, ...next, bytes: lastStep.bytes + next.bytes });
+    const snapshot = { ...next.snapshot, types: { ...lastStep.snapshot.types, ...next.snapshot.types } };
+    this.#push({ ...lastStep, ...next, snapshot, bytes: lastStep.bytes + next.bytes });
   }
 
   #reuseUnchangedSnapshot(
@@ -95,10 +99,10 @@ export class StepHistory {
     lastStep: Step | undefined,
   ): Pick<Step, 'snapshot' | 'isContextStale' | 'bytes'> {
     const isContextStale = !Object.hasOwn(snapshot, 'context');
-    const { value, tags = [], status = 'active', output } = snapshot;
+    const { value, tags = [], status = 'active', output, types = {} } = snapshot;
     const error = errorOf(snapshot);
     const context = isContextStale ? lastStep?.snapshot.context : snapshot.context;
-    const sharedSnapshot = reuseUnchanged(lastStep?.snapshot, { value, tags, status, context, output, error });
+    const sharedSnapshot = reuseUnchanged(lastStep?.snapshot, { value, tags, status, context, output, error, types });
     return { snapshot: sharedSnapshot.value as ActorSnapshot, isContextStale, bytes: sharedSnapshot.bytes };
   }
 

@@ -13,12 +13,12 @@ export interface ActorTrace {
 
 /** Serialises the steps as JSON Lines, with one inspection envelope per line. */
 export const serializeTrace = ({ id, actor, definition }: TracedActor, steps: readonly Step[]): string => {
-  const lines = steps.map(({ atMs, event, source, snapshot, taken, refusal, dropped }, i) => ({
+  const lines = steps.map(({ atMs, event, start, source, snapshot, taken, refusal, dropped }, i) => ({
     v: 1,
     type: event === undefined ? '@xstate.actor' : '@xstate.snapshot',
     actor: id,
     atMs,
-    event,
+    event: event ?? start,
     source,
     snapshot,
     taken,
