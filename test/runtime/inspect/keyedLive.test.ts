@@ -63,8 +63,9 @@ test('events, timers and task results have their names, and can be exported as a
   await expect(send({ type: 'read' })).rejects.toThrow('crashed');
   await clock.advance(2_000);
   const types = ['read', 'read', 'xstate.after.500.meter.waiting', 'xstate.done.actor.charge'];
-  expect(events().map(({ type }) => type)).toEqual(types);
-  const code = await exportTest(envelopes);
+  // The crash changes the record, which is published with the same state. The web UI does not count that as a step.
+  expect(events().map(({ type }) => type)).toEqual(types.toSpliced(2, 0, 'stored'));
+  const code = await exportTest(envelopes.filter(({ event }) => event?.type !== 'stored'));
   for (const type of types) expect(code).toContain(type);
   runExportedTest(code, machine);
 });
