@@ -26,7 +26,7 @@ import { finishedKey } from '../../core/state/finished.ts';
 import { decodeState } from '../../core/state/values.ts';
 import { entriesOf, matchRecord, type NamedDefinition, readRecordEntry } from '../keyed/queries/storedActor.ts';
 import { attemptingProcessesKey, decodeRecord, keyOf, tryDecodeRecord } from '../record.ts';
-import { isCountedActor } from './backup.ts';
+import { isActorState } from './backup.ts';
 
 /** The stored actors that share one finding. */
 export interface IncompatibleActors {
@@ -161,7 +161,7 @@ export const checkStoredActors = async (
   const unknownNames = new Set<string>();
   for await (const item of items) {
     const { kind, actor, name } = item;
-    if (!isCountedActor(item)) continue;
+    if (!isActorState(item)) continue;
     const childName = withoutNamespace(actor);
     const definition = definitionsByName.get(readDefinitionName(item) ?? childName) ?? definitionsByName.get(childName);
     const services = definition && resultsByName.get(definition.name);
