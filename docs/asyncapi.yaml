@@ -1249,6 +1249,110 @@ channels:
           $ref: "#/components/schemas/ActorDiscardReply"
       error:
         $ref: "#/components/messages/error"
+  ask.lane.status:
+    address: iso.v1.{cluster}.ask.{to}.{from}.lane.status
+    summary: Returns the status of a pool's lane. A name that has never been used has no jobs, and is not paused.
+    parameters:
+      cluster:
+        $ref: "#/components/parameters/cluster"
+      to:
+        $ref: "#/components/parameters/to"
+      from:
+        $ref: "#/components/parameters/from"
+    messages:
+      request:
+        headers:
+          $ref: "#/components/schemas/Headers"
+        payload:
+          $ref: "#/components/schemas/LaneStatusRequest"
+  reply.lane.status:
+    address: null
+    messages:
+      reply:
+        headers:
+          $ref: "#/components/schemas/Headers"
+        payload:
+          $ref: "#/components/schemas/LaneStatusReply"
+      error:
+        $ref: "#/components/messages/error"
+  ask.lane.pause:
+    address: iso.v1.{cluster}.ask.{to}.{from}.lane.pause
+    summary: Pauses a lane. Its running attempts finish.
+    parameters:
+      cluster:
+        $ref: "#/components/parameters/cluster"
+      to:
+        $ref: "#/components/parameters/to"
+      from:
+        $ref: "#/components/parameters/from"
+    messages:
+      request:
+        headers:
+          $ref: "#/components/schemas/Headers"
+        payload:
+          $ref: "#/components/schemas/LanePauseRequest"
+  reply.lane.pause:
+    address: null
+    messages:
+      reply:
+        headers:
+          $ref: "#/components/schemas/Headers"
+        payload:
+          $ref: "#/components/schemas/LanePauseReply"
+      error:
+        $ref: "#/components/messages/error"
+  ask.lane.resume:
+    address: iso.v1.{cluster}.ask.{to}.{from}.lane.resume
+    summary: Resumes a paused lane.
+    parameters:
+      cluster:
+        $ref: "#/components/parameters/cluster"
+      to:
+        $ref: "#/components/parameters/to"
+      from:
+        $ref: "#/components/parameters/from"
+    messages:
+      request:
+        headers:
+          $ref: "#/components/schemas/Headers"
+        payload:
+          $ref: "#/components/schemas/LaneResumeRequest"
+  reply.lane.resume:
+    address: null
+    messages:
+      reply:
+        headers:
+          $ref: "#/components/schemas/Headers"
+        payload:
+          $ref: "#/components/schemas/LaneResumeReply"
+      error:
+        $ref: "#/components/messages/error"
+  ask.lane.cancelAll:
+    address: iso.v1.{cluster}.ask.{to}.{from}.lane.cancelAll
+    summary: Cancels up to 1,000 unfinished jobs of a paused lane. Repeat it while the reply has `next`.
+    parameters:
+      cluster:
+        $ref: "#/components/parameters/cluster"
+      to:
+        $ref: "#/components/parameters/to"
+      from:
+        $ref: "#/components/parameters/from"
+    messages:
+      request:
+        headers:
+          $ref: "#/components/schemas/Headers"
+        payload:
+          $ref: "#/components/schemas/LaneCancelAllRequest"
+  reply.lane.cancelAll:
+    address: null
+    messages:
+      reply:
+        headers:
+          $ref: "#/components/schemas/Headers"
+        payload:
+          $ref: "#/components/schemas/LaneCancelAllReply"
+      error:
+        $ref: "#/components/messages/error"
   ask.actor.definition:
     address: iso.v1.{cluster}.ask.{to}.{from}.actor.definition
     summary: Returns an actor's statechart as data.
@@ -3757,6 +3861,107 @@ operations:
       - host
     x-any: false
     x-audited: true
+  lane.status:
+    action: receive
+    summary: Returns the status of a pool's lane. A name that has never been used has no jobs, and is not paused.
+    channel:
+      $ref: "#/channels/ask.lane.status"
+    messages:
+      - $ref: "#/channels/ask.lane.status/messages/request"
+    reply:
+      address:
+        description: The reply subject of the request, which must start with `_INBOX.`.
+        location: $message.header#/reply-to
+      channel:
+        $ref: "#/channels/reply.lane.status"
+      messages:
+        - $ref: "#/channels/reply.lane.status/messages/reply"
+        - $ref: "#/channels/reply.lane.status/messages/error"
+    x-asked-by:
+      - host
+      - operator
+      - viewer
+    x-answered-by:
+      - validator
+      - device
+      - host
+    x-any: false
+    x-audited: false
+  lane.pause:
+    action: receive
+    summary: Pauses a lane. Its running attempts finish.
+    channel:
+      $ref: "#/channels/ask.lane.pause"
+    messages:
+      - $ref: "#/channels/ask.lane.pause/messages/request"
+    reply:
+      address:
+        description: The reply subject of the request, which must start with `_INBOX.`.
+        location: $message.header#/reply-to
+      channel:
+        $ref: "#/channels/reply.lane.pause"
+      messages:
+        - $ref: "#/channels/reply.lane.pause/messages/reply"
+        - $ref: "#/channels/reply.lane.pause/messages/error"
+    x-asked-by:
+      - host
+      - operator
+    x-answered-by:
+      - validator
+      - device
+      - host
+    x-any: false
+    x-audited: true
+  lane.resume:
+    action: receive
+    summary: Resumes a paused lane.
+    channel:
+      $ref: "#/channels/ask.lane.resume"
+    messages:
+      - $ref: "#/channels/ask.lane.resume/messages/request"
+    reply:
+      address:
+        description: The reply subject of the request, which must start with `_INBOX.`.
+        location: $message.header#/reply-to
+      channel:
+        $ref: "#/channels/reply.lane.resume"
+      messages:
+        - $ref: "#/channels/reply.lane.resume/messages/reply"
+        - $ref: "#/channels/reply.lane.resume/messages/error"
+    x-asked-by:
+      - host
+      - operator
+    x-answered-by:
+      - validator
+      - device
+      - host
+    x-any: false
+    x-audited: true
+  lane.cancelAll:
+    action: receive
+    summary: Cancels up to 1,000 unfinished jobs of a paused lane. Repeat it while the reply has `next`.
+    channel:
+      $ref: "#/channels/ask.lane.cancelAll"
+    messages:
+      - $ref: "#/channels/ask.lane.cancelAll/messages/request"
+    reply:
+      address:
+        description: The reply subject of the request, which must start with `_INBOX.`.
+        location: $message.header#/reply-to
+      channel:
+        $ref: "#/channels/reply.lane.cancelAll"
+      messages:
+        - $ref: "#/channels/reply.lane.cancelAll/messages/reply"
+        - $ref: "#/channels/reply.lane.cancelAll/messages/error"
+    x-asked-by:
+      - host
+      - operator
+    x-answered-by:
+      - validator
+      - device
+      - host
+    x-any: false
+    x-audited: true
   actor.definition:
     action: receive
     summary: Returns an actor's statechart as data.
@@ -5421,7 +5626,7 @@ components:
           required:
             - strategy
         detachedCrashes:
-          description: "For the root: the last 20 crashes after which the child was removed or its supervisor escalated."
+          description: "For the root: those of the last 20 crashes that are not shown as a last exit in the tree."
           type: array
           items:
             type: object
@@ -5547,6 +5752,13 @@ components:
               type: string
             context:
               description: The context as plain data. '…' replaces omitted parts.
+            types:
+              description: The original type of each converted value, by path.
+              type: object
+              propertyNames:
+                type: string
+              additionalProperties:
+                type: string
             stack:
               description: The error's name and message, the application's stack frames and the error's causes.
               type: string
@@ -6574,6 +6786,14 @@ components:
           type: integer
           minimum: 0
           maximum: 5000
+        requestId:
+          description: A repeated ID delivers no second event.
+          type: string
+          minLength: 1
+          maxLength: 200
+        creates:
+          description: "If false, a key without an actor is an error. Default: true."
+          type: boolean
         by:
           description: The caller as user@host/pid, for the audit log. It is self-declared and not verified.
           type: string
@@ -6933,6 +7153,11 @@ components:
           description: Returns only keys that contain this text, ignoring case.
           type: string
           maxLength: 128
+        lane:
+          type: string
+          minLength: 1
+          maxLength: 128
+          description: The exact name of a pool's lane (docs/lanes.md).
         work:
           description: "With `details`: whether to include the pending work of the first 200 actors, or of all listed jobs."
           type: boolean
@@ -6956,6 +7181,11 @@ components:
           type: array
           items:
             type: string
+        lane:
+          description: The `lane` of the request, which release 0.10 ignores.
+          type: string
+          minLength: 1
+          maxLength: 128
         next:
           description: An opaque cursor for `after`. It is missing on the last page.
           type: string
@@ -6975,6 +7205,14 @@ components:
             type: object
             properties:
               key:
+                type: string
+              lane:
+                description: "For a job in a lane: the name of the lane."
+                type: string
+                minLength: 1
+                maxLength: 128
+              id:
+                description: "For a job in a lane: its ID within the lane."
                 type: string
               value:
                 description: State value of the statechart.
@@ -7169,6 +7407,13 @@ components:
                     type: string
                   context:
                     description: The context as plain data. '…' replaces omitted parts.
+                  types:
+                    description: The original type of each converted value, by path.
+                    type: object
+                    propertyNames:
+                      type: string
+                    additionalProperties:
+                      type: string
                   stack:
                     description: The error's name and message, the application's stack frames and the error's causes.
                     type: string
@@ -7206,6 +7451,11 @@ components:
           type: string
           minLength: 1
           maxLength: 128
+        lane:
+          type: string
+          minLength: 1
+          maxLength: 128
+          description: The exact name of a pool's lane (docs/lanes.md).
         after:
           description: Returns only dead letters with a higher number.
           type: integer
@@ -7222,7 +7472,12 @@ components:
       properties:
         total:
           type: integer
-          description: Number of dead letters for this key, or for all actors of the definition.
+          description: Number of dead letters for this key or lane, or for all actors of the definition.
+        lane:
+          description: The `lane` of the request, which release 0.10 ignores.
+          type: string
+          minLength: 1
+          maxLength: 128
         letters:
           type: array
           items:
@@ -7237,6 +7492,14 @@ components:
               key:
                 type: string
                 description: The key of the target actor, or the job ID.
+              lane:
+                description: "For a job in a lane: the name of the lane."
+                type: string
+                minLength: 1
+                maxLength: 128
+              id:
+                description: "For a job in a lane: its ID within the lane."
+                type: string
               event:
                 description: The event as plain data. If `cut` is true, `'…'` replaces the truncated parts.
               cut:
@@ -7390,6 +7653,143 @@ components:
           const: true
       required:
         - done
+    LaneStatusRequest:
+      type: object
+      properties:
+        id:
+          type: string
+          minLength: 1
+          maxLength: 400
+          description: A node (`validator-1`), or an actor on the receiving node (`validator-1/election`).
+        lane:
+          type: string
+          minLength: 1
+          maxLength: 128
+          description: The exact name of a pool's lane (docs/lanes.md).
+      required:
+        - id
+        - lane
+    LaneStatusReply:
+      type: object
+      properties:
+        waiting:
+          type: integer
+          description: Number of jobs that are waiting for their turn. Delayed jobs are not counted.
+        running:
+          type: integer
+        isPaused:
+          type: boolean
+        limits:
+          type: object
+          properties:
+            concurrency:
+              type: integer
+            rateLimit:
+              type: object
+              properties:
+                max:
+                  type: number
+                perMs:
+                  type: number
+              required:
+                - max
+                - perMs
+          description: The effective limits, which are the lane's own or else the pool's.
+      required:
+        - waiting
+        - running
+        - isPaused
+        - limits
+    LanePauseRequest:
+      type: object
+      properties:
+        id:
+          type: string
+          minLength: 1
+          maxLength: 400
+          description: A node (`validator-1`), or an actor on the receiving node (`validator-1/election`).
+        lane:
+          type: string
+          minLength: 1
+          maxLength: 128
+          description: The exact name of a pool's lane (docs/lanes.md).
+        by:
+          description: The caller as user@host/pid, for the audit log. It is self-declared and not verified.
+          type: string
+          maxLength: 128
+      required:
+        - id
+        - lane
+    LanePauseReply:
+      type: object
+      properties:
+        done:
+          type: boolean
+          const: true
+      required:
+        - done
+    LaneResumeRequest:
+      type: object
+      properties:
+        id:
+          type: string
+          minLength: 1
+          maxLength: 400
+          description: A node (`validator-1`), or an actor on the receiving node (`validator-1/election`).
+        lane:
+          type: string
+          minLength: 1
+          maxLength: 128
+          description: The exact name of a pool's lane (docs/lanes.md).
+        by:
+          description: The caller as user@host/pid, for the audit log. It is self-declared and not verified.
+          type: string
+          maxLength: 128
+      required:
+        - id
+        - lane
+    LaneResumeReply:
+      type: object
+      properties:
+        done:
+          type: boolean
+          const: true
+      required:
+        - done
+    LaneCancelAllRequest:
+      type: object
+      properties:
+        id:
+          type: string
+          minLength: 1
+          maxLength: 400
+          description: A node (`validator-1`), or an actor on the receiving node (`validator-1/election`).
+        lane:
+          type: string
+          minLength: 1
+          maxLength: 128
+          description: The exact name of a pool's lane (docs/lanes.md).
+        by:
+          description: The caller as user@host/pid, for the audit log. It is self-declared and not verified.
+          type: string
+          maxLength: 128
+        after:
+          description: The last `next`.
+          type: string
+          maxLength: 528
+      required:
+        - id
+        - lane
+    LaneCancelAllReply:
+      type: object
+      properties:
+        cancelled:
+          type: integer
+          description: Counts only this request.
+        next:
+          type: string
+      required:
+        - cancelled
     ActorDefinitionRequest:
       type: object
       properties:
@@ -7408,6 +7808,7 @@ components:
         actor:
           type: string
         definition: {}
+        replay: {}
       required:
         - id
         - actor
@@ -7488,6 +7889,9 @@ components:
             required:
               - type
           description: The actions that would run, in order.
+        needsPayload:
+          description: Set if the event has no payload, although the machine uses one.
+          type: boolean
       required:
         - value
         - tags
