@@ -42,7 +42,7 @@ export interface Scenario {
 }
 
 const { constantFrom: oneOf, record } = fc;
-const weighted = <T>(...choices: (readonly [number, fc.Arbitrary<T>])[]): fc.Arbitrary<T> =>
+export const weighted = <T>(...choices: (readonly [number, fc.Arbitrary<T>])[]): fc.Arbitrary<T> =>
   fc.oneof(...choices.map(([weight, arbitrary]) => ({ weight, arbitrary })));
 
 const key = oneOf('a', 'a', 'a', 'b');
@@ -109,7 +109,10 @@ export const longestDelayMs = (steps: readonly Step[]): number => {
 };
 
 /** Removes steps for as long as the scenario still fails. A removed step's pause may pass to the step before it. */
-export const shrink = async (failing: Scenario, fails: (scenario: Scenario) => Promise<boolean>): Promise<Scenario> => {
+export const shrink = async <T extends { readonly steps: readonly Pick<Step, 'thenMs'>[] }>(
+  failing: T,
+  fails: (scenario: T) => Promise<boolean>,
+): Promise<T> => {
   for (let index = failing.steps.length - 1; index >= 0; index--) {
     const [previous, removed] = [failing.steps[index - 1], failing.steps[index] as Step];
     const shorter = failing.steps.toSpliced(index, 1);
