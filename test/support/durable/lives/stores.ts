@@ -23,8 +23,12 @@ export interface FaultyStore extends Pick<Timing, 'committedMs'> {
 const writeMethods: readonly PropertyKey[] = ['put', 'putAll', 'delete', 'deleteAll', 'writeAll'];
 
 /** A real database and commit queue. Only the flush is simulated, because libsql's thread runs in real time. */
-export const faultySqlite = (clock: Clock, stamp: () => number, latencyMs: number): FaultyStore => {
-  const database = openApplicationStore(':memory:');
+export const faultySqlite = (
+  clock: Clock,
+  stamp: () => number,
+  latencyMs: number,
+  database = openApplicationStore(':memory:'),
+): FaultyStore => {
   const commits: { readonly startMs: number; endMs: number }[] = [];
   let [slowUntilMs, failingUntilMs, isInTransaction] = [0, 0, false];
   const endCommit = (commit = commits.at(-1)): void => {
