@@ -1,4 +1,4 @@
-/** How the CLI and the web UI make requests about a lane. */
+/** How the CLI and the web UI make requests about a lane, and describe its limits. */
 import { IsochronError } from '../errors.ts';
 import type { VerbReply } from '../verbs.ts';
 
@@ -26,4 +26,10 @@ type LaneFilter = { readonly lane?: string | undefined };
 export const checkLaneFilter = <Reply extends LaneFilter>({ lane }: LaneFilter, reply: Reply): Reply => {
   if (lane === undefined || reply.lane === lane) return reply;
   throw new IsochronError('REPLY_INVALID', 502, 'the process runs a release without lanes: upgrade it first');
+};
+
+export const laneLimitsText = ({ limits: { concurrency, rateLimit } }: VerbReply<'lane.status'>): string => {
+  const concurrencyText = concurrency && `${concurrency} job${concurrency === 1 ? '' : 's'} at once`;
+  const rateText = rateLimit && `${rateLimit.max} start${rateLimit.max === 1 ? '' : 's'} per ${rateLimit.perMs} ms`;
+  return [concurrencyText, rateText].filter(Boolean).join(', ') || 'none';
 };

@@ -36,6 +36,7 @@ const untilAborted = (_: unknown, signal: AbortSignal) =>
 const mail = defineJob({ name: 'mail', run: untilAborted });
 let finishFax = (): void => {};
 const fax = defineJob({ name: 'fax', run: () => new Promise<void>((resolve) => (finishFax = resolve)) });
+const hook = defineJob({ name: 'hook', run: async (gateway: string) => callGateway(gateway) });
 
 const startShop = (servers: string) => {
   const pool = { workers: 1, isolation: 'inline', keepMs: 3_600_000 } as const;
@@ -45,6 +46,7 @@ const startShop = (servers: string) => {
     keyed(refund),
     jobs(mail, pool),
     jobs(fax, pool),
+    jobs(hook, { ...pool, lanes: { concurrency: 1 } }),
   ];
   return createSystem({ name: 'shop', namespace: '', nats: { servers }, children });
 };
@@ -224,4 +226,56 @@ it('suggests a job for an empty pool, and names the state of a finished job once
   finishFax();
   await header.getByText('done').first().waitFor();
   expect(await header.getByText('done').count()).toBe(1);
+});
+
+it('filters by lane, and pauses, resends, cancels and resumes only that lane', async () => {
+  const [acme, other] = [system.pool(hook).lane('acme'), system.pool(hook).lane('acme-2')];
+  const storedLanes = async () => (await system.deadLettersOf(hook).list()).letters.map(({ lane }) => lane).sort();
+  const expectState = (lane: typeof acme, id: string, state: string) =>
+    expect.poll(async () => (await lane.statusOf(id)).state, { timeout: 30_000 }).toBe(state);
+  await Promise.all([acme, other].map((lane) => lane.submit('hooks', { id: 'broken' })));
+  await expect.poll(storedLanes, { timeout: 30_000 }).toEqual(['acme', 'acme-2']);
+  gateways.add('hooks');
+  await other.pause();
+  await other.submit('hooks', { id: 'held' });
+
+  const page = await open('hook');
+  const status = page.getByRole('region', { name: 'Lane status' });
+  await page.getByRole('cell', { name: 'acme', exact: true }).waitFor();
+  await page.getByRole('searchbox', { name: 'Lane' }).fill('acme');
+  await expectKeys(page, ['broken']);
+  await status.getByText('Limits: 1 job at once').waitFor();
+  expect(await button(page, 'Cancel all').isDisabled()).toBe(true);
+  await button(page, 'Pause').dblclick();
+  await button(page, 'Resume').waitFor();
+  await Promise.all(['one', 'two'].map((id) => acme.submit('hooks', { id })));
+  await status.getByText('2 waiting, 0 running').waitFor();
+  expect(await acme.status()).toMatchObject({ isPaused: true, waiting: 2 });
+
+  await button(page, 'Cancel all').click();
+  await page.getByRole('dialog').getByText('2 waiting, 0 running').waitFor();
+  await answer(page, 'Cancel');
+  expect(await acme.status()).toMatchObject({ waiting: 2 });
+  await button(page, 'Cancel all').click();
+  await answer(page, 'Cancel all jobs');
+  await status.getByText('Cancelled 2 jobs.').waitFor();
+  await Promise.all(['one', 'two'].map((id) => expectState(acme, id, 'cancelled')));
+
+  await button(page, 'Retry all').click();
+  await page.getByText('Retry 1 matching dead letter of the lane acme?').waitFor();
+  await answer(page, 'Retry all');
+  await page.getByText(/#\d+ for broken in acme: /).waitFor();
+  expect(await storedLanes()).toEqual(['acme-2']);
+  await status.getByText('1 waiting, 0 running').waitFor();
+  await expectAccessible(page, 'lane');
+  await button(page, 'Resume').click();
+  await expectState(acme, 'broken', 'done');
+  expect(await other.status()).toMatchObject({ isPaused: true, waiting: 1 });
+
+  await page.getByRole('searchbox', { name: 'Lane' }).fill('acme-2');
+  await expectKeys(page, ['broken', 'held']);
+  await page.getByRole('link', { name: 'broken in acme-2' }).waitFor();
+  await button(page, 'Cancel the job held in acme-2').click();
+  await answer(page, 'Cancel job');
+  await expectState(other, 'held', 'cancelled');
 });

@@ -3,8 +3,7 @@ import { requestForActor } from '../../../cluster/actorRouting.ts';
 import { callerName, commandOn, connectTarget } from '../../../cluster/connect.ts';
 import { resolveKeyedAddress, resolveUnambiguousKeyedAddress } from '../../../cluster/keyedRouting.ts';
 import { IsochronError } from '../../../protocol/errors.ts';
-import { cancelAllPages, laneRequestOptions } from '../../../protocol/supervisor/lanes.ts';
-import type { VerbReply } from '../../../protocol/verbs.ts';
+import { cancelAllPages, laneLimitsText, laneRequestOptions } from '../../../protocol/supervisor/lanes.ts';
 import type { Arguments } from '../../arguments.ts';
 import { confirmRisk } from '../../confirm.ts';
 import type { Context } from '../../context.ts';
@@ -28,7 +27,7 @@ export const run = async (context: Context, { action, pool, lane }: Arguments<'l
   if (waiting + running === 0 && !isPaused) output.warn(`${name} has no waiting or running jobs; check its spelling`);
 
   if (action === 'status') {
-    const text = `${name} is ${isPaused ? 'paused' : 'not paused'}\njobs    ${counts}\nlimits  ${limitsText(status)}`;
+    const text = `${name} is ${isPaused ? 'paused' : 'not paused'}\njobs    ${counts}\nlimits  ${laneLimitsText(status)}`;
     output.result({ ...target, ...status }, () => text);
   } else if (action === 'cancel-all') {
     if (!isPaused)
@@ -50,10 +49,4 @@ export const run = async (context: Context, { action, pool, lane }: Arguments<'l
     output.confirmation({ ...target, action, done: true, wasPaused: isPaused }, () => text);
   }
   return exitCodes.ok;
-};
-
-const limitsText = ({ limits: { concurrency, rateLimit } }: VerbReply<'lane.status'>): string => {
-  const concurrencyText = concurrency && `${formatCount(concurrency, 'job')} at once`;
-  const rateText = rateLimit && `${formatCount(rateLimit.max, 'start')} per ${rateLimit.perMs} ms`;
-  return [concurrencyText, rateText].filter(Boolean).join(', ') || 'none';
 };

@@ -16,7 +16,7 @@ import type { Router } from '../router.svelte.ts';
 import StackTrace from '../StackTrace.svelte';
 import type { ActorEvent } from '../source.ts';
 import { countText, dateTimeText, eventFieldsText } from '../text.ts';
-import { ignoreCode, type KeyedActorClient, type LetterFilter } from './keys.ts';
+import { ignoreCode, type KeyedActorClient, type LetterFilter, nameOf } from './keys.ts';
 import Pager from './Pager.svelte';
 import { PagedList } from './pagedList.svelte.ts';
 
@@ -24,42 +24,49 @@ interface Props {
   readonly router: Router;
   readonly client: KeyedActorClient;
   readonly isPool: boolean;
+  readonly lane: string | undefined;
 }
-const { router, client, isPool }: Props = $props();
+const { router, client, isPool, lane }: Props = $props();
 
 const list = new PagedList('letters', (filter: LetterFilter, after, signal) =>
   client.letterPage(filter, Number(after ?? 0), signal),
 );
+$effect.pre(() => {
+  if (lane !== list.filter.lane) list.filterBy({ lane });
+});
 const { total = 0, letters = [] } = $derived({ ...list.shown?.page });
-const isFiltered = $derived([list.filter, list.shown?.filter].some((filter) => filter?.search || filter?.abandoned));
+const isFiltered = $derived(
+  [list.filter, list.shown?.filter].some((filter) => Object.values({ ...filter }).some(Boolean)),
+);
 
 const command = new Command();
 const disabled = $derived(command.isRunning);
 /** The results are listed separately, because a dead letter disappears when it is handled or gets a new number. */
-let results = $state.raw<readonly (ResentLetter & { readonly key: string | undefined })[]>([]);
+let results = $state.raw<readonly (ResentLetter & { readonly name: string | undefined })[]>([]);
 let batchSize = $state(0);
 const tones = { handled: 'good', failed: 'bad', refused: 'bad', queued: 'warn', running: 'warn', unknown: 'warn' };
 
 const resend = async (batch: readonly ListedLetter[]): Promise<undefined> => {
   [results, batchSize] = [[], batch.length];
-  const keys = new Map(batch.map(({ number, key }) => [number, key]));
+  const names = new Map(batch.map((letter) => [letter.number, nameOf(letter)]));
   // A batch skips a dead letter that another operator has removed in the meantime.
   const send = (number: number, waitMs: number) =>
     client.resend(number, waitMs).catch(batch.length > 1 ? ignoreCode('NOT_FOUND') : undefined);
-  for await (const result of resendLetters(keys.keys(), send, () => performance.now()))
-    results = [...results, { ...result, key: keys.get(result.number) }];
+  for await (const result of resendLetters(names.keys(), send, () => performance.now()))
+    results = [...results, { ...result, name: names.get(result.number) }];
 };
 const resendAll = async (): Promise<undefined> => {
+  const scope = lane === undefined ? '' : ` of the lane ${lane}`;
   const batch = await client.allLetters(list.filter);
-  const question = `Retry ${countText(batch.length, isFiltered ? 'matching dead letter' : 'dead letter')}?`;
+  const question = `Retry ${countText(batch.length, isFiltered ? 'matching dead letter' : 'dead letter')}${scope}?`;
   const loss = 'Their events, tasks and jobs run again, which cannot be undone.';
   if (await askToConfirm({ question, loss, action: 'Retry all' })) await resend(batch);
 };
-const discard = ({ number, key, event, isInternal }: ListedLetter) => {
-  const subject = isPool ? `The failed job ${key}` : `The event ${eventText(event as ActorEvent)} for ${key}`;
+const discard = ({ number, event, isInternal }: ListedLetter, name: string) => {
+  const subject = isPool ? `The failed job ${name}` : `The event ${eventText(event as ActorEvent)} for ${name}`;
   const loss = `${subject} is lost permanently, and ${isInternal ? 'its task or timer' : 'it'} cannot be retried.`;
   const confirm = { question: `Discard dead letter ${number}?`, loss, action: 'Discard' };
-  return run(() => client.discard(number).then(() => `Discarded dead letter ${number} for ${key}.`), { confirm });
+  return run(() => client.discard(number).then(() => `Discarded dead letter ${number} for ${name}.`), { confirm });
 };
 const run: Command['run'] = (action, options) => command.run(action, options).finally(() => list.reload());
 </script>
@@ -102,16 +109,17 @@ const run: Command['run'] = (action, options) => command.run(action, options).fi
       {#each letters as letter (letter.number)}
         {@const { number, atMs, key, reason, error, stack } = letter}
         {@const event = letter.event as ActorEvent}
-        {@const subject = `${event.type} for ${key}`}
+        {@const name = nameOf(letter)}
+        {@const subject = `${event.type} for ${name}`}
         <li>
           <div class="subject">
-            <a class="clip" title={key} href={router.href('actors', `${client.id}/${key}`)}>{key}</a>
+            <a class="clip" title={key} href={router.href('actors', `${client.id}/${key}`)}>{name}</a>
             <time class="dim">#{number}, {dateTimeText(atMs)}</time>
           </div>
           {#if client.mayControl}
             <div class="actions">
               <button aria-label="Retry {subject}" {disabled} onclick={() => run(() => resend([letter]))}>Retry</button>
-              <button class="quiet" aria-label="Discard {subject}" {disabled} onclick={() => discard(letter)}>
+              <button class="quiet" aria-label="Discard {subject}" {disabled} onclick={() => discard(letter, name)}>
                 Discard
               </button>
             </div>
@@ -134,7 +142,7 @@ const run: Command['run'] = (action, options) => command.run(action, options).fi
           <strong>Retried {results.length} of {batchSize}: {resendSummary(results)}</strong>
         {/if}
         {#each results as result (result.number)}
-          <p class={tones[resendResultOf(result)]}>#{result.number} for {result.key}: {resendText(result)}</p>
+          <p class={tones[resendResultOf(result)]}>#{result.number} for {result.name}: {resendText(result)}</p>
         {/each}
       </div>
     {/if}

@@ -8,7 +8,8 @@ import { uiErrorText } from '../commands/outcome.ts';
 import type { Router } from '../router.svelte.ts';
 import { countText, dateTimeText, durationSummary, formatNumber, valueText } from '../text.ts';
 import DeadLetterList from './DeadLetterList.svelte';
-import type { KeyedActorClient, KeysQuery } from './keys.ts';
+import { type KeyedActorClient, type KeysQuery, nameOf } from './keys.ts';
+import LanePanel from './LanePanel.svelte';
 import Pager from './Pager.svelte';
 import { PagedList, pageSize } from './pagedList.svelte.ts';
 import WorkCell from './WorkCell.svelte';
@@ -68,6 +69,8 @@ $effect(() => {
 
 const rows = $derived(page?.actors ?? []);
 const fields = $derived(Object.keys(rows[0]?.fields ?? {}));
+const lane = $derived(list.filter.lane);
+const hasLanes = $derived(rows.some((row) => row.lane !== undefined));
 const hasWork = $derived(rows.some(({ work }) => work?.length));
 const cancelJob = (key: string): Promise<void> => client.cancelJob(key).finally(() => list.reload());
 
@@ -81,7 +84,8 @@ const sortMode = $derived(sortModes[query.order ?? 'key']);
 const cycleSortOrder = (): void => list.filterBy({ order: sortMode.next });
 /** Opens the typed key if it exists, or else the only match. The rows on screen may belong to earlier search text. */
 const openMatch = async (text: string): Promise<void> => {
-  const keys = (await client.exists(text)) ? [text] : (await client.find(query, () => {})).keys;
+  const isKey = lane === undefined && (await client.exists(text));
+  const keys = isKey ? [text] : (await client.find(query, () => {})).keys;
   if (keys.length === 1 && text === searchText) router.open('actors', `${client.id}/${keys[0]}`);
 };
 const onkeydown = ({ key }: KeyboardEvent): void => {
@@ -116,6 +120,15 @@ const onkeydown = ({ key }: KeyboardEvent): void => {
       bind:value={() => list.filter.search ?? '', (search) => list.filterBy({ search })}
       {onkeydown}
     >
+    {#if isPool || lane !== undefined}
+      <input
+        type="search"
+        aria-label="Lane"
+        placeholder="Exact name of a lane"
+        maxlength="128"
+        bind:value={() => lane ?? '', (name) => list.filterBy({ lane: name || undefined })}
+      >
+    {/if}
     {#if page?.statuses !== undefined}
       <select aria-label="Status" bind:value={() => query.status, (status) => list.filterBy({ status })}>
         <option value={undefined}>Any status</option>
@@ -143,6 +156,11 @@ const onkeydown = ({ key }: KeyboardEvent): void => {
     <span class="space"></span>
     <Pager {list} rowCount={rows.length} />
   </div>
+  {#if lane !== undefined}
+    {#key lane}
+      <LanePanel {client} {lane} />
+    {/key}
+  {/if}
   {#if list.errorMessage !== ''}
     <p class="bad" role="alert">{list.errorMessage}</p>
   {/if}
@@ -165,6 +183,9 @@ const onkeydown = ({ key }: KeyboardEvent): void => {
           <thead>
             <tr>
               <th scope="col">Key</th>
+              {#if hasLanes}
+                <th scope="col">Lane</th>
+              {/if}
               <th scope="col">State</th>
               {#if hasWork}
                 <th scope="col">{isPool ? 'Details' : 'Pending'}</th>
@@ -185,9 +206,13 @@ const onkeydown = ({ key }: KeyboardEvent): void => {
             </tr>
           </thead>
           <tbody>
-            {#each rows as { key, value, fields: fieldValues, atMs, status: actorStatus, abandoned, work } (key)}
+            {#each rows as row (row.key)}
+              {@const { key, value, fields: fieldValues, atMs, status: actorStatus, abandoned, work } = row}
               <tr>
-                <th scope="row"><a href={router.href('actors', `${client.id}/${key}`)}>{key}</a></th>
+                <th scope="row"><a href={router.href('actors', `${client.id}/${key}`)}>{row.id ?? key}</a></th>
+                {#if hasLanes}
+                  <td>{row.lane}</td>
+                {/if}
                 <td>
                   {value == null ? 'unreadable' : stateText(isPool ? work?.[0]?.state : value)}
                   {#if actorStatus === 'unreadable' && value != null}
@@ -199,7 +224,11 @@ const onkeydown = ({ key }: KeyboardEvent): void => {
                 {#if hasWork}
                   <td>
                     {#if work?.[0] !== undefined}
-                      <WorkCell item={work[0]} cancelJob={client.mayControl ? cancelJob : undefined} />
+                      <WorkCell
+                        item={work[0]}
+                        jobName={nameOf(row)}
+                        cancelJob={client.mayControl ? cancelJob : undefined}
+                      />
                     {/if}
                   </td>
                 {/if}
@@ -221,7 +250,7 @@ const onkeydown = ({ key }: KeyboardEvent): void => {
     {:else if list.errorMessage === '' && scannedCount === undefined}
       <p class="dim">Loading the actors…</p>
     {/if}
-    <DeadLetterList {router} {client} {isPool} />
+    <DeadLetterList {router} {client} {isPool} {lane} />
   </div>
 </div>
 

@@ -8,10 +8,11 @@ import { relativeTimeText } from '../text.ts';
 
 interface Props {
   readonly item: WorkItem;
+  readonly jobName: string;
   /** Undefined if the user may not cancel jobs. */
   readonly cancelJob: ((key: string) => Promise<void>) | undefined;
 }
-const { item, cancelJob }: Props = $props();
+const { item, jobName, cancelJob }: Props = $props();
 
 const command = new Command();
 const text = $derived.by(() => {
@@ -23,7 +24,7 @@ const text = $derived.by(() => {
 
 const cancel = () => {
   const loss = 'A running attempt is aborted, and the job will not run unless it is submitted again.';
-  const confirm = { question: `Cancel the job ${item.name}?`, loss, action: 'Cancel job' };
+  const confirm = { question: `Cancel the job ${jobName}?`, loss, action: 'Cancel job' };
   return command.run(async () => void (await cancelJob?.(item.name)), { confirm });
 };
 </script>
@@ -34,7 +35,7 @@ const cancel = () => {
     <div class="bad">{command.outcome?.text || item.lastError}</div>
   </div>
   {#if cancelJob !== undefined && item.kind === 'job' && unfinishedJobStates.includes(item.state)}
-    <button aria-label="Cancel the job {item.name}" disabled={command.isRunning} onclick={cancel}>Cancel</button>
+    <button aria-label="Cancel the job {jobName}" disabled={command.isRunning} onclick={cancel}>Cancel</button>
   {/if}
 </div>
 

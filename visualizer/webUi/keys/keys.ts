@@ -3,6 +3,7 @@
 import { askVerb } from '../../../bus/askVerb.ts';
 import { IsochronError } from '../../../protocol/errors.ts';
 import { listKeysAfterScan } from '../../../protocol/supervisor/keyListing.ts';
+import { cancelAllPages, checkLaneFilter, laneRequestOptions } from '../../../protocol/supervisor/lanes.ts';
 import { type ListedLetter, listAllLetters, resendOptions } from '../../../protocol/supervisor/letterBatches.ts';
 import type { VerbReply, VerbRequest } from '../../../protocol/verbs.ts';
 import { eventText } from '../../chart/wording.ts';
@@ -17,7 +18,12 @@ export interface LetterFilter {
   readonly search?: string;
   /** Whether to list only the dead letters of an actor's own tasks and timers. */
   readonly abandoned?: boolean;
+  readonly lane?: string | undefined;
 }
+
+/** Names a keyed actor or a job. The key of a job in a lane is an encoding of its lane and its id. */
+export const nameOf = ({ key, lane, id }: Pick<ListedLetter, 'key' | 'lane' | 'id'>): string =>
+  lane === undefined ? key : `${id} in ${lane}`;
 
 /** Returns an error handler that turns one error code into undefined. */
 export const ignoreCode = (code: string) => (error: unknown) => {
@@ -66,25 +72,30 @@ export class KeyedActorClient {
     const all = filter.search || filter.abandoned ? await this.allLetters(filter, signal) : undefined;
     const { total, letters } = all
       ? { total: all.length, letters: all.filter(({ number }) => number > after) }
-      : await this.letters(pageSize + 1, after);
+      : await this.letters(pageSize + 1, after, filter.lane);
     const next = letters.length > pageSize ? String(letters[pageSize - 1]?.number) : undefined;
     return { total, letters: letters.slice(0, pageSize), next };
   }
 
-  async allLetters({ search = '', abandoned }: LetterFilter, signal?: AbortSignal): Promise<readonly ListedLetter[]> {
+  async allLetters(
+    { search = '', abandoned, lane }: LetterFilter,
+    signal?: AbortSignal,
+  ): Promise<readonly ListedLetter[]> {
     const letters = await listAllLetters((after, limit) => {
       signal?.throwIfAborted();
-      return this.letters(limit, after);
+      return this.letters(limit, after, lane);
     });
     const hasText = (text = ''): boolean => text.toLowerCase().includes(search.trim().toLowerCase());
     return letters.filter(
-      ({ key, event, reason, error, isInternal }) =>
-        (isInternal || !abandoned) && [key, eventText(event as ActorEvent), reason, error].some(hasText),
+      ({ key, id, event, reason, error, isInternal }) =>
+        (isInternal || !abandoned) && [key, id, eventText(event as ActorEvent), reason, error].some(hasText),
     );
   }
 
-  letters(limit: number, after = 0): Promise<VerbReply<'actor.letters'>> {
-    return askVerb(this.#bus, this.#node, 'actor.letters', { id: this.id, after, limit });
+  async letters(limit: number, after = 0, lane?: string): Promise<VerbReply<'actor.letters'>> {
+    const request = { id: this.id, after, limit, lane };
+    const options = lane === undefined ? undefined : laneRequestOptions;
+    return checkLaneFilter(request, await askVerb(this.#bus, this.#node, 'actor.letters', request, options));
   }
 
   resend(letter: number, waitMs: number): Promise<VerbReply<'actor.resend'>> {
@@ -99,5 +110,22 @@ export class KeyedActorClient {
 
   async discard(letterNumber: number): Promise<void> {
     await askVerb(this.#bus, this.#node, 'actor.discard', { id: this.id, letter: letterNumber, by: auditClientName });
+  }
+
+  laneStatus(lane: string): Promise<VerbReply<'lane.status'>> {
+    return askVerb(this.#bus, this.#node, 'lane.status', { id: this.id, lane }, laneRequestOptions);
+  }
+
+  async setLanePaused(lane: string, isPaused: boolean): Promise<undefined> {
+    const request = { id: this.id, lane, by: auditClientName };
+    await askVerb(this.#bus, this.#node, isPaused ? 'lane.pause' : 'lane.resume', request, laneRequestOptions);
+  }
+
+  /** Returns the number of cancelled jobs. */
+  cancelLaneJobs(lane: string): Promise<number> {
+    const request = { id: this.id, lane, by: auditClientName };
+    return cancelAllPages((after) =>
+      askVerb(this.#bus, this.#node, 'lane.cancelAll', { ...request, after }, laneRequestOptions),
+    );
   }
 }

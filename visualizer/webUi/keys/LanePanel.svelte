@@ -1,0 +1,65 @@
+<script lang="ts">
+/** The status and the controls of one lane. Each lane needs its own instance, so that no other status is shown for it. */
+import { laneLimitsText } from '../../../protocol/supervisor/lanes.ts';
+import type { VerbReply } from '../../../protocol/verbs.ts';
+import { Command } from '../commands/command.svelte.ts';
+import OutcomeText from '../commands/OutcomeText.svelte';
+import { poll } from '../poll.ts';
+import { countText } from '../text.ts';
+import type { KeyedActorClient } from './keys.ts';
+
+const { client, lane }: { readonly client: KeyedActorClient; readonly lane: string } = $props();
+
+const refreshMs = 2_000;
+const command = new Command();
+let status = $state.raw<VerbReply<'lane.status'>>();
+let errorMessage = $state('');
+$effect(() => {
+  // Polling restarts after each command, which discards a status that was read before it.
+  void command.outcome;
+  const refresh = async (signal: AbortSignal): Promise<void> => {
+    const reply = await client.laneStatus(lane);
+    if (!signal.aborted) status = reply;
+  };
+  return poll(refreshMs, refresh, (message) => (errorMessage = message));
+});
+
+const cancelAll = (counts: string) => {
+  const loss = `Its unfinished jobs (${counts}, and any that are not due yet) are cancelled permanently.`;
+  const confirm = { question: `Cancel all jobs of the lane ${lane}?`, loss, action: 'Cancel all jobs' };
+  return command.run(async () => `Cancelled ${countText(await client.cancelLaneJobs(lane), 'job')}.`, { confirm });
+};
+</script>
+
+<section class="panel tools" aria-label="Lane status">
+  <h2 class="clip">Lane {lane}</h2>
+  {#if errorMessage !== ''}
+    <span class="bad" role="alert">Its status could not be read: {errorMessage}</span>
+  {:else if status !== undefined}
+    {@const { isPaused, waiting, running } = status}
+    {@const counts = `${waiting} waiting, ${running} running`}
+    <span class:warn={isPaused}>{isPaused ? 'Paused' : 'Not paused'}</span>
+    <span>{counts}</span>
+    <span class="dim space">Limits: {laneLimitsText(status)}</span>
+    {#if client.mayControl}
+      <button disabled={command.isRunning} onclick={() => command.run(() => client.setLanePaused(lane, !isPaused))}>
+        {isPaused ? 'Resume' : 'Pause'}
+      </button>
+      <button
+        title={isPaused ? undefined : 'Pause the lane first'}
+        disabled={command.isRunning || !isPaused}
+        onclick={() => cancelAll(counts)}
+      >
+        Cancel all
+      </button>
+    {/if}
+  {/if}
+  <OutcomeText outcome={command.outcome} />
+</section>
+
+<style>
+section {
+  min-height: 48px;
+  padding: 8px 16px;
+}
+</style>
