@@ -259,7 +259,7 @@ it('a tab from the read-only address stays a viewer during and after a change of
   await page.getByRole('button', { name: 'Continue' }).click();
   await page.getByRole('button', { name: 'Stop editing' }).click();
   await page.getByRole('link', { name: 'Actors' }).click();
-  await page.locator('tbody th', { hasText: 'device-1' }).first().waitFor();
+  await page.locator('td.state').first().waitFor();
   expect(await role.innerText()).toBe('viewer');
   expect(await page.getByRole('button', { name: /^Control / }).count()).toBe(0);
   await page.close();

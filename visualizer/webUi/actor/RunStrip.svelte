@@ -25,7 +25,7 @@ const next = $derived(runs.slice(0, Math.max(0, runIndex)).findLast(({ actor }) 
 {#if liveness.kind !== 'live' || previous !== undefined || next !== undefined}
   <p class="strip" role="status">
     {#if liveness.kind === 'lost'}
-      <span class="warn">The connection was lost, so this view may be out of date.</span>
+      <span class="warn">No updates are arriving, so this view may be out of date.</span>
     {:else if liveness.kind === 'down'}
       <span class={liveness.isFailure ? 'bad' : 'warn'}>{name} {liveness.text}</span>
       {#if runShown?.endedAtMs !== undefined}
