@@ -1,7 +1,7 @@
 /** Decides which remote devices a cluster view has to query, because each query costs a device a few kilobytes. */
 import { NoRespondersError } from '../../bus/errors.ts';
 import type { FleetReport } from './fleetReport.ts';
-import { linkShares, pauseAfterMs } from './pacing.ts';
+import { pauseAfterMs } from './pacing.ts';
 import type { NodeView, TimedEpoch } from './view.ts';
 
 export type ListedNode = Pick<NodeView, 'name' | 'role' | 'process'>;
@@ -15,6 +15,8 @@ export interface DeviceSelection {
   readonly pacesDevices?: boolean;
   /** A node that is neither summarised nor reused for longer than its link requires. */
   readonly focus?: string | undefined;
+  /** Describes the caller's other requests to a device. A command gives the device the focus for a while. */
+  readonly linkOf?: (device: string) => { readonly commandedAtMs: number; readonly pendingReads: number } | undefined;
 }
 
 /** The selection for a caller that polls the whole cluster. */
@@ -24,8 +26,6 @@ const healthyReplyAgeMaxMs = 300_000;
 const replyAgeMaxMs = 30_000;
 /** This many absent devices are queried anyway, which finds one that has just returned and costs the others nothing. */
 const recheckedDevicesMax = 32;
-/** A successful query that takes this long shows a slow link, even if the round trip of a ping does not. */
-const slowQueryMs = 1_000;
 
 interface DeviceRound {
   readonly report: FleetReport | undefined;
@@ -44,6 +44,7 @@ const currentEpoch = (nodes: readonly NodeView[]): TimedEpoch | undefined =>
 
 interface Reply {
   readonly view: NodeView;
+  readonly startMs: number;
   readonly atMs: number;
   /** When the device last replied. A failed query does not make the figures on screen any newer. */
   readonly repliedAtMs: number | undefined;
@@ -56,9 +57,11 @@ interface Reply {
 }
 
 /** A change is shown at once, but not twice in a row, or a device whose state keeps changing would never rest. */
-const isResting = (reply: Reply, { clock, report }: DeviceRound): boolean => {
+const isResting = (reply: Reply, { clock, report, selection }: DeviceRound): boolean => {
   const { name } = reply.view;
-  if (clock.now() >= reply.dueAtMs || clock.now() < reply.atMs || report?.isGone(name)) return false;
+  // Behind a large reply, a query would time out although the device is responding.
+  const isDue = clock.now() >= reply.dueAtMs && !selection.linkOf?.(name)?.pendingReads;
+  if (isDue || clock.now() < reply.atMs || report?.isGone(name)) return false;
   const hasChanged =
     report !== undefined && (reply.wasHealthy !== report.isHealthy(name) || reply.wasOnline !== report.isOnline(name));
   return !hasChanged || reply.wasEarly;
@@ -88,7 +91,10 @@ export class DeviceViews {
     const { name } = device;
     const reply = this.#replies.get(name);
     const isHealthy = report?.isHealthy(name) === true;
-    const mayRelyOnReport = name !== selection.focus && report?.isOnline(name) === true;
+    const commandedAtMs = selection.linkOf?.(name)?.commandedAtMs ?? Number.NEGATIVE_INFINITY;
+    if (reply !== undefined && reply.startMs < commandedAtMs) return undefined;
+    const hasFocus = name === selection.focus || clock.now() - commandedAtMs < replyAgeMaxMs;
+    const mayRelyOnReport = !hasFocus && report?.isOnline(name) === true;
     const isRecent =
       selection.reusesReplies === true &&
       reply?.view.trouble === undefined &&
@@ -109,19 +115,19 @@ export class DeviceViews {
     const { clock, ownRoundTripMs, query, report, selection } = round;
     const { name } = device;
     const startMs = clock.now();
-    const result = await query(device);
-    if (!selection.reusesReplies && !selection.pacesDevices) return result;
+    const view = await query(device);
+    if (!selection.reusesReplies && !selection.pacesDevices) return view;
     const atMs = clock.now();
     const durationMs = atMs - startMs - ownRoundTripMs;
-    const view = { ...result, hasSlowLink: result.trouble === undefined && durationMs >= slowQueryMs };
     const lastReply = this.#replies.get(name);
     const debtMs = Math.max(0, (lastReply?.dueAtMs ?? 0) - startMs);
-    const repliedAtMs = result.trouble === undefined ? atMs : lastReply?.repliedAtMs;
+    const repliedAtMs = view.trouble === undefined ? atMs : lastReply?.repliedAtMs;
     // The server replies for a device without a connection.
-    const isFree = result.trouble?.code === 'NO_RESPONDERS';
-    const pauseMs = isFree ? 0 : pauseAfterMs(durationMs, linkShares.overview);
+    const isFree = view.trouble?.code === 'NO_RESPONDERS';
+    const pauseMs = isFree ? 0 : pauseAfterMs(durationMs);
     this.#replies.set(name, {
       view,
+      startMs,
       atMs,
       repliedAtMs,
       wasHealthy: report?.isHealthy(name) === true,

@@ -22,6 +22,7 @@ import {
   asApplicationRoot,
   type ClusterView,
   isNatsServer,
+  isRemoteDevice,
   isResponding,
   type NodeView,
   type RequestFailure,
@@ -341,8 +342,6 @@ export const parseMembers = (envelope: unknown): readonly MemberView[] => {
 /** Filters out the nats-servers, which `host` also runs. */
 const filterNodeProcesses = (processes: readonly TreeNode[]): readonly TreeNode[] =>
   processes.filter(({ id }) => !isNatsServer(id));
-
-const isRemoteDevice = ({ process, role }: ListedNode): boolean => role === 'device' && process === undefined;
 
 const byRoleThenName = (a: NodeView, b: NodeView): number =>
   roleOrder.indexOf(a.role) - roleOrder.indexOf(b.role) || (sortKey(a.name) < sortKey(b.name) ? -1 : 1);

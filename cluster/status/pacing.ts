@@ -3,13 +3,13 @@
  * so a pause in proportion to that duration bounds the share without knowing the link's rate.
  */
 
-/** A quicker query means a fast link, of which polling once per second takes less than a tenth. */
-const pacedQueryMinMs = 100;
+/** A quicker query means a fast link, of which polling once per second stays within the share. */
+const pacedQueryMinMs = 50;
 const pauseMaxMs = 300_000;
 
-/** The shares add up to a tenth, for a page that shows the overview and repeats two other requests. */
-export const linkShares = { overview: 0.05, request: 0.025 } as const;
+/** The shares add up to a tenth, for a page that shows the overview and a device's actors. */
+export const linkShares = { overview: 0.05, actors: 0.05 } as const;
 
-/** Returns the time to wait after a query of this duration. */
-export const pauseAfterMs = (durationMs: number, share: number): number =>
-  durationMs < pacedQueryMinMs ? 0 : Math.min(pauseMaxMs, durationMs / share);
+/** Returns the time to wait after an overview's query of this duration. */
+export const pauseAfterMs = (durationMs: number): number =>
+  durationMs < pacedQueryMinMs ? 0 : Math.min(pauseMaxMs, durationMs / linkShares.overview);

@@ -47,8 +47,6 @@ export interface NodeView {
   readonly aheadMs?: number | undefined;
   /** The round-trip time between a validator and this node, if it was reported. */
   readonly roundTripMs?: number | undefined;
-  /** Whether a query has shown that the link to this device is slow. Only a caller that polls measures it. */
-  readonly hasSlowLink?: boolean | undefined;
   /** The age of the figures in ms, if the device is not queried in every round. */
   readonly ageMs?: number | undefined;
   /** The version of an unsynchronised device's membership, if it is not the validators' membership. */
@@ -350,8 +348,8 @@ export const formatNameList = (names: readonly string[]): string => {
 
 const secondsText = (ms: number): string => `${(ms / 1_000).toFixed(1)} s`;
 
-export const isOnSlowLink = ({ hasSlowLink = false, role, roundTripMs = 0 }: NodeView): boolean =>
-  role === 'device' && (hasSlowLink || roundTripMs >= slowRoundTripMs);
+export const isRemoteDevice = ({ process, role }: Pick<NodeView, 'process' | 'role'>): boolean =>
+  role === 'device' && process === undefined;
 
 /** Names the slow links, including this machine's. They are not faults, but they explain delays. */
 export const slowLinkNotices = ({ nodes, ownRoundTripMs = 0 }: ClusterView): readonly string[] => {

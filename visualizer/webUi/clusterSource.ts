@@ -17,6 +17,11 @@ import type {
 /** A node publishes an actor's events for this long, unless the lease is renewed. */
 const leaseMs = 10_000;
 const renewalMs = 3_000;
+/** The shortest lease, which ends a running one. */
+const leaseMinMs = 100;
+const historyStepsMax = 200;
+/** The flight recorder's largest step. It sizes the first page of a history. */
+const stepBytesMax = 5_000;
 /** Parses an id of the form `node`, `node/actor` or `node/actor/key`. */
 const parseActorId = (id: string) => {
   const [node = '', actor = '', ...key] = id.split('/');
@@ -84,12 +89,10 @@ export class ClusterSource implements ActorDataSource {
   async fetchInfo(id: string): Promise<ActorInfo> {
     const { node, child, key } = parseActorId(id);
     await this.#clusterWatch.firstPoll;
-    const [{ actor, definition, replay }, history, snapshotReply] = await Promise.all([
-      askVerb(this.#bus, node, 'actor.definition', { id: child }),
-      // The history is optional, and a slow link has no capacity for it.
-      this.#bus.slowDevices.names.has(node) ? undefined : this.#fetchHistory(id).catch(ignoreIsochronError),
-      askVerb(this.#bus, node, 'actor.snapshot', { id: child, key }).catch((error: unknown) => ({ error })),
-    ]);
+    // One request follows another, so that a link that is too slow for the definition is not given the history too.
+    const { actor, definition, replay } = await askVerb(this.#bus, node, 'actor.definition', { id: child });
+    const history = await this.#fetchHistory(id).catch(ignoreIsochronError);
+    const snapshotReply = await this.#fetchSnapshot(id).catch((error: unknown) => ({ error }));
     const identity = { id, title: id, name: id, actor, definition: { ...(definition as object), replay } };
     const steps = history?.isKept ? history.steps : [];
     if ('error' in snapshotReply) {
@@ -117,8 +120,7 @@ export class ClusterSource implements ActorDataSource {
   }
 
   async pending(id: string): Promise<PendingWork | undefined> {
-    const { node, child, key } = parseActorId(id);
-    return (await askVerb(this.#bus, node, 'actor.snapshot', { id: child, key })).pending;
+    return (await this.#fetchSnapshot(id)).pending;
   }
 
   livenessOf(id: string): ActorLiveness {
@@ -127,9 +129,14 @@ export class ClusterSource implements ActorDataSource {
 
   watch(id: string, listener: (envelope: InspectionEnvelope) => void): () => void {
     const { node, actor, key } = parseActorId(id);
+    const { slowDevices } = this.#bus;
+    let isLeased = false;
     const unwatch = this.#bus.watch(node, (path, envelope) => {
       const message = envelope as InspectionEnvelope & { readonly key?: string };
-      if (path !== actor || message.key !== key) return;
+      if (!isLeased || path !== actor || message.key !== key) return;
+      const link = slowDevices.linkOf(node);
+      link?.chargeEvent(envelope);
+      if (link?.isPolled) refresh();
       // A keyed actor's `stored` message carries the new state, but not the event that caused it.
       if (key !== undefined && message.event?.type === 'stored') {
         const { atMs, snapshot } = message;
@@ -140,21 +147,23 @@ export class ClusterSource implements ActorDataSource {
       const sender = message.source?.includes('/') === false ? `${node}/${message.source}` : message.source;
       listener({ ...message, ...(sender !== undefined && { sender }) });
     });
-    // A failed request is repeated with the next renewal.
-    const renewLease = ({ isFirstRequest }: { readonly isFirstRequest: boolean }): void =>
-      void askVerb(this.#bus, node, 'live.watch', { actor, key, ttlMs: leaseMs, joins: isFirstRequest }).catch(
-        () => undefined,
-      );
-    // The events of a single actor can fill a slow link, so such a device is only asked for the actor's state.
-    const pollState = this.#createStatePoller(id, listener);
-    const refresh = (options: { readonly isFirstRequest: boolean }): void =>
-      this.#bus.slowDevices.names.has(node) ? pollState() : renewLease(options);
+    // A failed request is repeated with the next refresh.
+    const refresh = (): void => {
+      // The events of a single actor can fill a slow link, so such a device is only asked for the actor's state.
+      const link = slowDevices.linkOf(node);
+      const isPolled = link?.isPolled === true;
+      const lease = { actor, key, ttlMs: isPolled ? leaseMinMs : leaseMs, joins: !isLeased };
+      if (isLeased || !isPolled) void askVerb(this.#bus, node, 'live.watch', lease).catch(() => undefined);
+      // A state that is read while the actor is loading could be older than its history.
+      else if (link.pendingReads === 0) void this.#pollState(id, listener).catch(ignoreIsochronError);
+      isLeased = !isPolled;
+    };
     let isClosed = false;
     let timer: ReturnType<typeof setInterval> | undefined;
     void this.#clusterWatch.firstPoll.then(() => {
       if (isClosed) return;
-      refresh({ isFirstRequest: true });
-      timer = setInterval(() => refresh({ isFirstRequest: false }), renewalMs);
+      refresh();
+      timer = setInterval(refresh, renewalMs);
     });
     return () => {
       isClosed = true;
@@ -163,19 +172,14 @@ export class ClusterSource implements ActorDataSource {
     };
   }
 
-  /** Returns a function that reads an actor's state, and reports each change. A failed read is repeated later. */
-  #createStatePoller(id: string, listener: (envelope: InspectionEnvelope) => void): () => void {
+  async #pollState(id: string, listener: (envelope: InspectionEnvelope) => void): Promise<void> {
+    const { value, tags, context } = await this.#fetchSnapshot(id);
+    listener({ type: '@xstate.actor', atMs: Date.now(), snapshot: { value, tags, context, status: 'active' } });
+  }
+
+  #fetchSnapshot(id: string) {
     const { node, child, key } = parseActorId(id);
-    let lastState: string | undefined;
-    const poll = async (): Promise<void> => {
-      const { value, tags, context } = await askVerb(this.#bus, node, 'actor.snapshot', { id: child, key });
-      const state = JSON.stringify([value, context]);
-      const isNew = lastState !== undefined && state !== lastState;
-      lastState = state;
-      if (isNew)
-        listener({ type: '@xstate.actor', atMs: Date.now(), snapshot: { value, tags, context, status: 'active' } });
-    };
-    return () => void poll().catch(ignoreIsochronError);
+    return askVerb(this.#bus, node, 'actor.snapshot', { id: child, key });
   }
 
   async send(id: string, event: ActorEvent, requestId?: string): Promise<EventReport | undefined> {
@@ -199,8 +203,21 @@ export class ClusterSource implements ActorDataSource {
     return (await this.#bus.ask(node, 'actor.preview', { id: child, event })) as EventPreview;
   }
 
-  #fetchHistory(id: string): Promise<HistoryReply> {
+  /** Reads a remote device's history in pages, from the newest step back, for as long as its link has credit. */
+  async #fetchHistory(id: string): Promise<HistoryReply> {
     const { node, child, key } = parseActorId(id);
-    return askVerb(this.#bus, node, 'actor.history', { id: child, key }) as Promise<HistoryReply>;
+    const fetchPage = (range: object) =>
+      askVerb(this.#bus, node, 'actor.history', { id: child, key, ...range }) as Promise<HistoryReply>;
+    const link = this.#bus.slowDevices.linkOf(node);
+    if (link === undefined) return fetchPage({});
+    let steps: HistoryReply['steps'] = [];
+    for (let stepBytes = stepBytesMax; ; ) {
+      const limit = Math.max(1, Math.min(historyStepsMax - steps.length, Math.floor(link.creditBytes / stepBytes)));
+      const page = await fetchPage({ limit, before: steps[0]?.number });
+      steps = [...page.steps, ...steps];
+      stepBytes = JSON.stringify(page).length / limit;
+      if (page.steps.length < limit || steps.length >= historyStepsMax || link.creditBytes < stepBytes)
+        return { ...page, steps };
+    }
   }
 }

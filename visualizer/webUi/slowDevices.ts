@@ -1,22 +1,14 @@
 /**
- * Paces the web UI's requests to devices on slow links. Many views poll, so the rule is applied once, below all of them:
- * a repeated read gets the previous reply until the link has had its rest.
+ * Paces the web UI's requests to remote devices. Many views poll, so the rule is applied once, below all of them: a
+ * repeated read gets the previous reply until the link has had its rest.
  */
 import type { AskOptions } from '../../bus/bus.ts';
-import { linkShares, pauseAfterMs } from '../../cluster/status/pacing.ts';
+import { AskTimeoutError } from '../../bus/errors.ts';
+import { type Verb, verbs } from '../../protocol/verbs.ts';
+import { DeviceLink } from './deviceLink.ts';
 
-/** The reads that views repeat. The overview's own requests are paced by its gatherer. */
-const pacedVerbs: ReadonlySet<string> = new Set([
-  'actor.definition',
-  'actor.history',
-  'actor.keys',
-  'actor.letters',
-  'actor.snapshot',
-  'membership.status',
-  'supervisor.deadLetters',
-  'supervisor.explain',
-]);
-const unpacedReads: ReadonlySet<string> = new Set(['actor.preview', 'epoch.get', 'supervisor.tree']);
+/** The overview's requests are paced by its gatherer, a lease must arrive in time, and an old preview would be wrong. */
+const unpacedReads: ReadonlySet<string> = new Set(['actor.preview', 'epoch.get', 'live.watch', 'supervisor.tree']);
 /** A statechart's definition needs much longer than the default timeout. */
 const slowTimeoutMs = 50_000;
 /** A reply that no view has requested for this long is no longer on screen. */
@@ -33,7 +25,9 @@ interface PacedReply {
 type Send = (options: AskOptions) => Promise<unknown>;
 
 export class SlowDevices {
+  /** The remote devices. Any of them may turn out to be slow. */
   names: ReadonlySet<string> = new Set();
+  readonly #links = new Map<string, DeviceLink>();
   readonly #replies = new Map<string, PacedReply>();
   readonly #clock: { now(): number };
 
@@ -41,38 +35,69 @@ export class SlowDevices {
     this.#clock = clock;
   }
 
+  /** Returns undefined unless the node is a remote device. */
+  linkOf(node: string): DeviceLink | undefined {
+    return this.names.has(node) ? this.#measuredLinkOf(node) : undefined;
+  }
+
+  /** Every node is measured, because the first poll queries a device before it is known to be one. */
+  #measuredLinkOf(node: string): DeviceLink {
+    const link = this.#links.get(node) ?? new DeviceLink(this.#clock);
+    this.#links.set(node, link);
+    return link;
+  }
+
   /** Sends a request, or returns the reply to an equal one. */
   ask(node: string, verb: string, request: unknown, options: AskOptions, send: Send): Promise<unknown> {
-    if (!this.names.has(node) || unpacedReads.has(verb)) return send(options);
+    const link = this.#measuredLinkOf(node);
+    if (!this.names.has(node) || unpacedReads.has(verb)) return this.#measure(link, () => send(options));
+    // The Members view waits for all devices, so one that is hung must not get more time there.
+    const isPatient = link.isPolled && !verb.startsWith('membership.');
+    const sendPatiently = () => send(isPatient ? { timeoutMs: slowTimeoutMs, ...options } : options);
+    if (!verbs[verb as Verb].askedBy.some((role) => role === 'viewer'))
+      return sendPatiently().finally(() => this.#showEffect(node, link));
     const nowMs = this.#clock.now();
-    const isRead = pacedVerbs.has(verb);
-    // The user must see the effect of a command.
-    for (const [key, paced] of this.#replies)
-      if (paced.dueAtMs <= nowMs || (!isRead && paced.node === node)) this.#replies.delete(key);
-    const slowOptions = { timeoutMs: slowTimeoutMs, ...options };
-    if (!isRead) return send(slowOptions);
+    for (const [key, { dueAtMs }] of this.#replies) if (dueAtMs <= nowMs) this.#replies.delete(key);
     const key = JSON.stringify([node, verb, request]);
-    const paced = this.#replies.get(key) ?? this.#start(node, send(slowOptions));
+    const paced = this.#replies.get(key) ?? this.#start(node, link, sendPatiently);
     this.#replies.set(key, paced);
     paced.usedAtMs = nowMs;
     return paced.reply;
   }
 
-  #start(node: string, reply: Promise<unknown>): PacedReply {
+  /** The user must see the effect of a command, even of one whose outcome is unknown. */
+  #showEffect(node: string, link: DeviceLink): void {
+    link.commandedAtMs = this.#clock.now();
+    for (const [key, paced] of this.#replies) if (paced.node === node) this.#replies.delete(key);
+  }
+
+  async #measure(link: DeviceLink, send: () => Promise<unknown>): Promise<unknown> {
     const sentAtMs = this.#clock.now();
+    const reply = await send();
+    link.measure(reply, this.#clock.now() - sentAtMs);
+    return reply;
+  }
+
+  #start(node: string, link: DeviceLink, send: () => Promise<unknown>): PacedReply {
+    const sentAtMs = this.#clock.now();
+    const reply = this.#measure(link, send);
     const paced = { node, reply, sentAtMs, dueAtMs: Number.POSITIVE_INFINITY, usedAtMs: sentAtMs };
-    const rest = (): void => {
-      paced.dueAtMs = this.#clock.now() + pauseAfterMs(this.#clock.now() - sentAtMs, linkShares.request);
+    const rest = (result: unknown): void => {
+      link.pendingReads--;
+      link.chargeReply(result, result instanceof AskTimeoutError ? this.#clock.now() - sentAtMs : undefined);
+      // Each read waits for the rest that was due when it completed, so the reads take turns.
+      paced.dueAtMs = link.restUntilMs;
     };
+    link.pendingReads++;
     reply.then(rest, rest);
     return paced;
   }
 
-  /** Returns the age of the oldest reply from this device that a view is showing, in ms. */
+  /** Returns the age of the oldest reply from this device that a view is showing again, in ms. */
   shownAgeMs(node: string): number {
     const nowMs = this.#clock.now();
     const shown = [...this.#replies.values()].filter(
-      (paced) => paced.node === node && nowMs - paced.usedAtMs < shownForMs,
+      (paced) => paced.node === node && paced.usedAtMs > paced.sentAtMs && nowMs - paced.usedAtMs < shownForMs,
     );
     return Math.max(0, ...shown.map(({ sentAtMs }) => nowMs - sentAtMs));
   }

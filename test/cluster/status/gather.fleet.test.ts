@@ -45,6 +45,29 @@ test('a device with a problem is queried, but not at every poll', async () => {
   expect((await look(watchingDevices)).queried).toEqual([]);
 });
 
+test('a device is queried after each command, and not while a large reply occupies its link', async () => {
+  const { cluster, look } = await startFleet();
+  cluster.network.throttle('device-1', 32);
+  const link = { commandedAtMs: Number.NEGATIVE_INFINITY, pendingReads: 0 };
+  const queriedAfter = async (ms: number) => {
+    await cluster.clock.advance(ms);
+    return (await look({ reusesReplies: true, linkOf: (name) => (name === 'device-1' ? link : undefined) })).queried;
+  };
+  await queriedAfter(0);
+  expect(await queriedAfter(40_000)).toEqual([]);
+  for (let command = 0; command < 2; command++) {
+    link.commandedAtMs = cluster.clock.now();
+    expect([await queriedAfter(1), await queriedAfter(1)]).toEqual([['device-1'], []]);
+    await cluster.clock.advance(100_000);
+  }
+  link.commandedAtMs = cluster.clock.now();
+  await queriedAfter(1);
+  link.pendingReads = 1;
+  expect(await queriedAfter(28_000)).toEqual([]);
+  link.pendingReads = 0;
+  expect(await queriedAfter(1)).toEqual(['device-1']);
+});
+
 test('a wrong clock is reported without a query', async () => {
   const { cluster, look } = await startFleet();
   cluster.stepClock('device-1', 600_000);

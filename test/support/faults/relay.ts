@@ -17,6 +17,7 @@ type Effect = 'delayMs' | 'msPerByte' | 'isHeld' | 'isUnanswered' | 'isCut' | 'm
 class ActiveFaults extends Set<readonly [effect: Effect, strength: number]> {
   shouldDropReply: ((reply: string) => boolean) | undefined;
   packetBytes: number | undefined;
+  bytesFromClients = 0;
 
   of(effect: Effect): number {
     return Math.max(0, ...[...this].map(([activeEffect, strength]) => (activeEffect === effect ? strength : 0)));
@@ -65,6 +66,7 @@ class Pipe {
     const inspectsReplies = faults.of('mixedMs') > 0 || faults.shouldDropReply !== undefined;
     const messages = isFromServer && inspectsReplies ? new MessageSplitter() : undefined;
     from.on('data', (data) => {
+      if (!isFromServer) faults.bytesFromClients += data.length;
       if (isFromServer && faults.of('isUnanswered') > 0) return;
       for (const part of messages?.take(data) ?? [data]) {
         const isDropped = messages !== undefined && isReply(part) && faults.shouldDropReply?.(String(part));
@@ -135,6 +137,11 @@ export class Relay {
 
   get url(): string {
     return `nats://127.0.0.1:${this.port}`;
+  }
+
+  /** The bytes that clients have sent so far, including those that are still queued. */
+  get bytesFromClients(): number {
+    return this.#faults.bytesFromClients;
   }
 
   slow(delayMs: number): EndFault {

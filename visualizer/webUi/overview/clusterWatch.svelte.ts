@@ -5,8 +5,9 @@ import {
   type ClusterView,
   describeAbsence,
   formatNameList,
-  isOnSlowLink,
+  isRemoteDevice,
   isResponding,
+  type NodeView,
   nodeStatusOf,
 } from '../../../cluster/status/view.ts';
 import type { TreeNode } from '../../../protocol/supervisor/verbs.ts';
@@ -32,7 +33,7 @@ export class ClusterWatch {
   readonly connection = new ConnectionMonitor(silenceMsMax);
   /** What the current page shows of the devices. The validators' report is enough for the others. */
   devices: Pick<GatherSelection, 'focus' | 'summarizesDevices'> = { summarizesDevices: true };
-  /** Resolves after the first poll, which shows which devices are on slow links. */
+  /** Resolves after the first poll, which shows which devices are remote. */
   readonly firstPoll: Promise<void>;
   readonly #bus: BrowserBus;
   readonly #gatherer: Gatherer;
@@ -65,7 +66,7 @@ export class ClusterWatch {
       };
     const actor = findTreeNode([node?.tree, node?.process, host], id);
     if (actor === undefined || actor.status === 'running')
-      return { kind: 'live', isPolled: node !== undefined && isOnSlowLink(node) };
+      return { kind: 'live', isPolled: node !== undefined && this.#isPolled(node) };
     const { lastExit, status } = actor;
     const reason = lastExit?.detail ?? lastExit?.type;
     const text = reason === undefined || status === 'stopped' ? `is ${status}` : `is ${status}: ${reason}`;
@@ -75,16 +76,18 @@ export class ClusterWatch {
   /** Says how old the figures of the devices are that the last poll has not queried. It is empty if there are none. */
   get ageNotice(): string {
     const nodes = (this.view?.nodes ?? []).filter(
-      (node) => node.ageMs !== undefined || (isOnSlowLink(node) && node.tree !== undefined),
+      (node) => node.ageMs !== undefined || (this.#isPolled(node) && node.tree !== undefined),
     );
     if (nodes.length === 0) return '';
     const ageMs = Math.max(
       ...nodes.map(({ ageMs = 0, name }) => Math.max(ageMs, this.#bus.slowDevices.shownAgeMs(name))),
     );
-    const reason = nodes.some(isOnSlowLink) ? ' Devices on slow links are polled less often.' : '';
+    const reason = nodes.some(this.#isPolled) ? ' Devices on slow links are polled less often.' : '';
     const names = formatNameList(nodes.map(({ name }) => name));
     return `The figures of ${names} are up to ${durationSummary(ageMs)} old.${reason}`;
   }
+
+  #isPolled = ({ name }: NodeView): boolean => this.#bus.slowDevices.linkOf(name)?.isPolled === true;
 
   #onVisibilityChange = (): void => {
     if (document.hidden || this.#timer === undefined) return;
@@ -96,8 +99,10 @@ export class ClusterWatch {
     this.#timer = undefined;
     // If the poll fails, the last view stays on screen and is marked as stale.
     const suspendDetector = new SuspendDetector();
+    const linkOf = (device: string) => this.#bus.slowDevices.linkOf(device);
+    const devices = { reusesReplies: true, linkOf, ...this.devices };
     const latestView = await this.#gatherer
-      .gather({ trees: true, elections: true, usage: !document.hidden, reusesReplies: true, ...this.devices })
+      .gather({ trees: true, elections: true, usage: !document.hidden, ...devices })
       .catch(() => undefined);
     const wasSuspended = suspendDetector.stop();
     const failures = [latestView?.hostFailure, ...(latestView?.nodes ?? []).map(({ trouble: failure }) => failure)];
@@ -110,7 +115,7 @@ export class ClusterWatch {
     const view = isReliable ? latestView : undefined;
     if (isReliable) this.connection.markAlive();
     if (view !== undefined) {
-      this.#bus.slowDevices.names = new Set(view.nodes.filter(isOnSlowLink).map(({ name }) => name));
+      this.#bus.slowDevices.names = new Set(view.nodes.filter(isRemoteDevice).map(({ name }) => name));
       this.timeline.add(view);
       this.view = view;
       this.revision++;

@@ -4,7 +4,7 @@
  * while the diagram is open.
  */
 import { askVerb } from '../../../bus/askVerb.ts';
-import type { NodeView } from '../../../cluster/status/view.ts';
+import { isRemoteDevice, type NodeView } from '../../../cluster/status/view.ts';
 import { ignoreIsochronError } from '../../../protocol/errors.ts';
 import { WireError } from '../../../protocol/tlv.ts';
 import { decodeMessage } from '../../../protocol/wire.ts';
@@ -12,7 +12,7 @@ import type { BrowserBus, MessageFilter } from '../bus.ts';
 import { Conversation } from './conversation.ts';
 import { laneActorOf, stateChangesOf } from './stateChanges.ts';
 
-/** The number of recorded steps that each repeated request reads. It covers a whole election. */
+/** The number of recorded steps that a repeated request, or one to a remote device, reads. It covers a whole election. */
 const recentStepsMax = 12;
 
 export class ConversationWatch {
@@ -33,7 +33,7 @@ export class ConversationWatch {
   /** Adds the state changes in a node's flight recorder. Returns false if the node did not reply. */
   async readStates(node: NodeView, { isFirstRead }: { readonly isFirstRead: boolean }): Promise<boolean> {
     if (node.aheadMs !== undefined) this.conversation.nodeClocks.measure(node.name, node.aheadMs);
-    const request = { id: laneActorOf(node), ...(!isFirstRead && { limit: recentStepsMax }) };
+    const request = { id: laneActorOf(node), ...((!isFirstRead || isRemoteDevice(node)) && { limit: recentStepsMax }) };
     // The diagram already shows that a node is down.
     const history = await askVerb(this.#bus, node.name, 'actor.history', request).catch(ignoreIsochronError);
     for (const change of stateChangesOf(node, history?.steps ?? [])) this.conversation.addStateChange(change);
