@@ -28,7 +28,7 @@ export interface ClockOffsetRange {
 
 /** One hour of history is retained, sampled about once per second. */
 const retentionMs = 3_600_000;
-const changesMax = 500;
+export const changesMax = 500;
 /**
  * Maximum gap between samples. During a longer gap, node states count as unknown. The limit allows for large clusters,
  * which are sampled every 40 s.

@@ -6,13 +6,20 @@ import { type ClusterView, isAgreed, leaderOf, type NodeView, nodeStatusOf, rest
 export const changesBetween = (before: ClusterView, after: ClusterView): readonly string[] => {
   const previousNodes = new Map(before.nodes.map((node) => [node.name, node]));
   const previousServers = new Map(serverProcesses(before).map((process) => [process.id, process]));
+  const currentNames = new Set(after.nodes.map(({ name }) => name));
+  const removedNodes = before.nodes.filter((node) => runsNode(node) && !currentNames.has(node.name));
+  // Until the membership is known, a view lists only the local processes, so the other members have not just joined.
+  const comparableNodes = after.nodes.filter(({ name }) => previousNodes.has(name) || before.nodes.some(runsNode));
   return [
     ...leaderChange(before, after),
-    ...after.nodes.flatMap((node) => nodeChanges(previousNodes.get(node.name), node)),
+    ...removedNodes.map(({ name }) => `${name} was removed from the membership`),
+    ...comparableNodes.flatMap((node) => nodeChanges(previousNodes.get(node.name), node)),
     ...serverProcesses(after).flatMap((process) => processChanges(previousServers.get(process.id), process)),
     ...(isAgreed(after) && !isAgreed(before) ? ['all nodes agree'] : []),
   ];
 };
+
+const runsNode = ({ role }: NodeView): boolean => role === 'validator' || role === 'device';
 
 const leaderChange = (before: ClusterView, after: ClusterView): string[] => {
   const previous = leaderOf(before);

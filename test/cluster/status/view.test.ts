@@ -368,4 +368,10 @@ describe('changesBetween', () => {
     const grown = viewOf([...healthyNodes(), nodeOf('device-2', { tree: treeOf('device-2') })]);
     expect(changesBetween(viewOf(), grown)).toEqual(['device-2 joined the membership']);
   });
+
+  it('reports a removed member, and no member as new just because the membership has become known', () => {
+    const grown = viewOf([...healthyNodes(), nodeOf('device-2', { tree: treeOf('device-2') })]);
+    expect(changesBetween(grown, viewOf())).toEqual(['device-2 was removed from the membership']);
+    expect(changesBetween(viewOf(healthyNodes().map((node) => ({ ...node, role: undefined }))), grown)).toEqual([]);
+  });
 });

@@ -1,6 +1,7 @@
 <script lang="ts">
 /** The cluster overview: status, leader, warnings, components, nodes, clock offsets and events. */
 import { healthReportOf } from '../../../cluster/status/health.ts';
+import { changesMax } from '../../../cluster/status/timeline.ts';
 import { epochAndPhaseAt, isResponding, leaderOf, leaderTenureMs, skewOf } from '../../../cluster/status/view.ts';
 import type { BrowserBus } from '../bus.ts';
 import type { Router } from '../router.svelte.ts';
@@ -139,7 +140,9 @@ const axis = $derived.by(() => {
           {@render statistic(
             'Clock spread',
             spreadMs === undefined ? '–' : `${spreadMs.toFixed(1)} ms`,
-            'Between any two nodes',
+            view.nodes.some(({ process }) => process === undefined)
+              ? 'Between local nodes only'
+              : 'Between any two nodes',
           )}
         {/if}
       </dl>
@@ -171,7 +174,7 @@ const axis = $derived.by(() => {
     </div>
 
     <section class="panel changes" aria-label="Events">
-      <h2>Events</h2>
+      <h2>Events <span class="dim">{changes.length === changesMax ? `latest ${changesMax}` : ''}</span></h2>
       {#if changes.length === 0}
         <p class="dim">No recent events have been recorded. Elections, restarts and node failures appear here.</p>
       {:else}

@@ -90,12 +90,12 @@ const tone = (node: NodeView): string => {
       <tr data-node={node.name}>
         <th scope="row">
           <span class="dot {tone(node)}" aria-hidden="true"></span>
-          <a href={router.href('actors', mainActorIdOf(node))}>{node.name}</a>
+          <a class="wrapped" href={router.href('actors', mainActorIdOf(node))}>{node.name}</a>
           {#if node.name === leader}
             <span class="mark">leader</span>
           {/if}
         </th>
-        <td class="dim">{activityOf(node)}</td>
+        <td class="dim"><span class="wrapped">{activityOf(node)}</span></td>
         <td class="number" title="Offset from the leader's cluster clock">{skewText(node)}</td>
         <td class="number" title={node.epoch && `Term ${node.epoch.term}`}>{node.epoch?.epoch ?? '–'}</td>
         <td
@@ -143,6 +143,15 @@ td {
 
 th:first-child {
   padding-left: 16px;
+}
+
+.wrapped {
+  display: inline-block;
+  width: max-content;
+  max-width: max(120px, 10.5vw);
+  overflow-wrap: anywhere;
+  vertical-align: middle;
+  white-space: normal;
 }
 
 .cpu {

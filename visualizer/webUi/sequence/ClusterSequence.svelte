@@ -1,7 +1,7 @@
 <script lang="ts">
 /** The cluster's conversation as a sequence diagram, with one lane per node. */
 import { untrack } from 'svelte';
-import { isResponding, leaderOf, type NodeView } from '../../../cluster/status/view.ts';
+import { isRemoteDevice, isResponding, leaderOf, type NodeView } from '../../../cluster/status/view.ts';
 import Rows from '../actor/Rows.svelte';
 import type { ClusterWatch } from '../overview/clusterWatch.svelte.ts';
 import { mainActorIdOf } from '../overview/warnings.ts';
@@ -9,7 +9,7 @@ import type { Router } from '../router.svelte.ts';
 import { countText } from '../text.ts';
 import { activityOf } from '../tree/rows.ts';
 import type { ConversationWatch } from './conversationWatch.ts';
-import { type DiagramRow, withLifelines } from './lifelines.ts';
+import { type DiagramRow, nodesOf, withLifelines } from './lifelines.ts';
 import SequenceRow from './SequenceRow.svelte';
 
 interface Props {
@@ -33,11 +33,21 @@ const laneNodes = $derived(
   nodes.length <= lanesMax ? nodes : nodes.filter(({ role }, i) => role === 'validator' || i < lanesMax - 1),
 );
 const otherCount = $derived(nodes.length - laneNodes.length);
-const laneCount = $derived(laneNodes.length + (otherCount > 0 ? 1 : 0));
+let rows = $state.raw<readonly DiagramRow[]>([]);
+/** A removed node keeps its lane while it has rows. */
+const formerNames = $derived(
+  [...new Set(rows.flatMap(nodesOf))].filter((name) => nodes.length > 0 && !nodes.some((node) => node.name === name)),
+);
+const laneNames = $derived([...laneNodes.map(({ name }) => name), ...formerNames]);
+const otherLabels = $derived([
+  ...formerNames.map((name) => `${name} (not a member)`),
+  ...(otherCount > 0 ? [countText(otherCount, 'other device')] : []),
+]);
+const laneCount = $derived(laneNodes.length + otherLabels.length);
 let width = $state.raw(0);
 const laneWidth = $derived(Math.max(laneWidthMin, Math.max(lanesWidthMin, width - timeWidth) / laneCount));
 const laneXs = $derived(Array.from({ length: laneCount }, (_, i) => timeWidth + laneWidth * (i + 0.5)));
-const lanes = $derived(new Map(laneNodes.map(({ name }, i) => [name, laneXs[i] ?? 0])));
+const lanes = $derived(new Map(laneNames.map((name, i) => [name, laneXs[i] ?? 0])));
 
 /** The nodes whose whole flight recorder has been read. */
 const readNodes = new Set<string>();
@@ -46,7 +56,7 @@ const lastReadPhases = new Map<string, string>();
 $effect(() => {
   for (const node of laneNodes.filter(isResponding)) {
     const phase = node.epoch?.synchronized ? 'synchronized' : `epoch ${node.epoch?.epoch}`;
-    if (node.role === 'device' && node.process === undefined && lastReadPhases.get(node.name) === phase) continue;
+    if (isRemoteDevice(node) && lastReadPhases.get(node.name) === phase) continue;
     lastReadPhases.set(node.name, phase);
     void messages
       .readStates(node, { isFirstRead: !readNodes.has(node.name) })
@@ -56,7 +66,6 @@ $effect(() => {
 
 let isScrolledUp = $state(false);
 let nowMs = $state.raw(Date.now());
-let rows = $state.raw<readonly DiagramRow[]>([]);
 let isUnicastDenied = $state.raw(false);
 $effect(() => {
   const redraw = (): void => {
@@ -99,9 +108,9 @@ const toneOf = (node: NodeView): string => {
             </a>
           </li>
         {/each}
-        {#if otherCount > 0}
-          <li style:width="{laneWidth}px"><span class="others">{countText(otherCount, 'other device')}</span></li>
-        {/if}
+        {#each otherLabels as label (label)}
+          <li style:width="{laneWidth}px"><span class="others">{label}</span></li>
+        {/each}
       </ul>
       <div class="rows">
         {#each laneXs as x (x)}

@@ -76,7 +76,7 @@ export class Conversation {
     switch (message.type) {
       case 'heartbeat':
         this.#trackHeartbeat({ ...message, from, atMs });
-        this.#fold(atMs, from, 'heartbeat');
+        this.#fold(atMs, from, message);
         break;
       case 'election':
         this.#show(observed, 'election', `term ${message.term}`);
@@ -93,7 +93,7 @@ export class Conversation {
       case 'beacon':
         if (message.term === this.#announcedTerm && message.term > this.#lastBeaconTerm)
           this.#show(observed, 'first beacon', `epoch ${message.epoch}`);
-        else this.#fold(atMs, from, 'beacon');
+        else this.#fold(atMs, from, message);
         this.#lastBeaconTerm = Math.max(this.#lastBeaconTerm, message.term);
     }
   }
@@ -173,6 +173,7 @@ export class Conversation {
         type,
         from,
         to: to === undefined ? undefined : [to],
+        term: 'term' in message ? message.term : 0,
         label,
         detail,
         earliestMs: this.#lastTimestampedMs ?? this.#rows[0]?.atMs ?? 0,
@@ -180,12 +181,12 @@ export class Conversation {
       });
   }
 
-  #fold(atMs: number, from: string, name: RoutineName): void {
+  #fold(atMs: number, from: string, { type: name, term }: { readonly type: RoutineName; readonly term: number }): void {
     // During a network partition, two leaders can each have an open row.
     const openRows = this.#rows.slice(this.#rows.findLastIndex(({ kind }) => kind !== 'routine') + 1) as RoutineRow[];
-    const row = openRows.findLast((candidate) => candidate.from === from);
+    const row = openRows.findLast((candidate) => candidate.from === from && candidate.term === term);
     if (row === undefined)
-      this.#append({ kind: 'routine', key: this.#newKey(), atMs, untilMs: atMs, from, counts: { [name]: 1 } });
+      this.#append({ kind: 'routine', key: this.#newKey(), atMs, untilMs: atMs, from, term, counts: { [name]: 1 } });
     else this.#replace(row, { ...row, untilMs: atMs, counts: { ...row.counts, [name]: (row.counts[name] ?? 0) + 1 } });
   }
 

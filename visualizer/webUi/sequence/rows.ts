@@ -23,6 +23,7 @@ export interface MessageRow extends RowBase {
   readonly from: string;
   /** The receivers, or undefined for a broadcast. */
   readonly to: readonly string[] | undefined;
+  readonly term: number;
   readonly label: string;
   readonly detail: string;
   /** The time of the last timestamped message before this one. */
@@ -35,6 +36,7 @@ export type RoutineName = 'heartbeat' | 'beacon';
 export interface RoutineRow extends RowBase {
   readonly kind: 'routine';
   readonly from: string;
+  readonly term: number;
   readonly untilMs: number;
   readonly counts: Readonly<Partial<Record<RoutineName, number>>>;
 }
