@@ -2,7 +2,7 @@
  * The reactive state behind the actor view: the collected steps and the selected one. Updates are throttled to ten per
  * second, so that a busy actor does not make the UI unresponsive.
  */
-import { errorText } from '../../../../protocol/errors.ts';
+import { uiErrorText } from '../../commands/outcome.ts';
 import type { ActorDataSource, ActorInfo, InspectionEnvelope } from '../../source.ts';
 import type { Breakpoint } from './breakpoint.ts';
 import { type Step, StepHistory } from './history.ts';
@@ -57,7 +57,7 @@ export class StepRecorder {
         this.errorMessage = '';
       } catch (error) {
         if (isClosed) return;
-        this.errorMessage = errorText(error);
+        this.errorMessage = uiErrorText(error);
         timer = setTimeout(loadActor, retryMs);
       }
     };
