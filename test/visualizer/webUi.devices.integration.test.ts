@@ -61,6 +61,7 @@ it('shows the live events of a device on a fast link', async () => {
 it('shows the effect of a command in the row of a healthy device, whose figures are otherwise reused', async () => {
   const viz = cli.start(['viz', '--operator', '--json', '--dir', dir()]);
   const page = await open(`${(await viz.line('console')).console}&view=actors`);
+  await page.getByLabel('Filter actors').fill('meter');
   const row = page.locator('[data-actor="device-1/meter"]');
   for (const restarts of [1, 2]) {
     await row.getByRole('button', { name: 'Control device-1/meter' }).click();

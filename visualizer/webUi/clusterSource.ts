@@ -4,6 +4,7 @@ import type { LogLine } from '../../cluster/status/view.ts';
 import { ignoreIsochronError } from '../../protocol/errors.ts';
 import type { EventReport, Interruption, PendingWork } from '../../protocol/supervisor/verbs.ts';
 import type { BrowserBus } from './bus.ts';
+import { fetchHistoryPages } from './historyPages.ts';
 import type { ClusterWatch } from './overview/clusterWatch.svelte.ts';
 import type {
   ActorDataSource,
@@ -19,9 +20,6 @@ const leaseMs = 10_000;
 const renewalMs = 3_000;
 /** The shortest lease, which ends a running one. */
 const leaseMinMs = 100;
-const historyStepsMax = 200;
-/** The flight recorder's largest step. It sizes the first page of a history. */
-const stepBytesMax = 5_000;
 /** Parses an id of the form `node`, `node/actor` or `node/actor/key`. */
 const parseActorId = (id: string) => {
   const [node = '', actor = '', ...key] = id.split('/');
@@ -203,21 +201,11 @@ export class ClusterSource implements ActorDataSource {
     return (await this.#bus.ask(node, 'actor.preview', { id: child, event })) as EventPreview;
   }
 
-  /** Reads a remote device's history in pages, from the newest step back, for as long as its link has credit. */
-  async #fetchHistory(id: string): Promise<HistoryReply> {
+  #fetchHistory(id: string): Promise<HistoryReply> {
     const { node, child, key } = parseActorId(id);
     const fetchPage = (range: object) =>
       askVerb(this.#bus, node, 'actor.history', { id: child, key, ...range }) as Promise<HistoryReply>;
     const link = this.#bus.slowDevices.linkOf(node);
-    if (link === undefined) return fetchPage({});
-    let steps: HistoryReply['steps'] = [];
-    for (let stepBytes = stepBytesMax; ; ) {
-      const limit = Math.max(1, Math.min(historyStepsMax - steps.length, Math.floor(link.creditBytes / stepBytes)));
-      const page = await fetchPage({ limit, before: steps[0]?.number });
-      steps = [...page.steps, ...steps];
-      stepBytes = JSON.stringify(page).length / limit;
-      if (page.steps.length < limit || steps.length >= historyStepsMax || link.creditBytes < stepBytes)
-        return { ...page, steps };
-    }
+    return link === undefined ? fetchPage({}) : fetchHistoryPages(link, fetchPage);
   }
 }

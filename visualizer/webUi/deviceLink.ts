@@ -21,7 +21,7 @@ const sizeOf = (message: unknown): number => JSON.stringify(message).length + ov
 
 export class DeviceLink {
   /** The time at which everything received so far fits the share. */
-  restUntilMs = 0;
+  restUntilMs = Number.NEGATIVE_INFINITY;
   pendingReads = 0;
   commandedAtMs = Number.NEGATIVE_INFINITY;
   readonly #clock: { now(): number };
@@ -29,7 +29,7 @@ export class DeviceLink {
   #quickest = { bytes: 0, durationMs: Number.POSITIVE_INFINITY };
   #samples: readonly { readonly bytes: number; readonly durationMs: number }[] = [];
   #bytesPerMsMin = assumedBytesPerMs;
-  #streamRestUntilMs = 0;
+  #streamRestUntilMs = Number.NEGATIVE_INFINITY;
   #polledUntilMs = 0;
   #backoffMs = 0;
 
