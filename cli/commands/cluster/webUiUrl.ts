@@ -2,5 +2,5 @@
 import type { ClusterRecord } from '../../../cluster/clusterRecords.ts';
 
 /** Returns undefined if no web UI is served. The address that version 0.10 records holds a key, so it is not used. */
-export const currentWebUiUrl = (record: ClusterRecord | undefined): string | undefined =>
+export const currentWebUiUrl = (record: Pick<ClusterRecord, 'console'> | undefined): string | undefined =>
   record?.console == null || record.console.includes('#viewer=') ? undefined : record.console;

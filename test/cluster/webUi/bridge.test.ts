@@ -1,5 +1,6 @@
 /** What a tab can do through the web UI's server. The in-memory bus has no permissions, so only that server refuses. */
 import { once } from 'node:events';
+import fc from 'fast-check';
 import { expect, onTestFinished, test } from 'vitest';
 import type { Transport } from '../../../bus/bus.ts';
 import { MemoryHub } from '../../../bus/memory.ts';
@@ -101,6 +102,37 @@ test.each([
   expect(await tab.request(read)).toEqual({ subject: 'iso.v1.local.ask.shop.viewer.epoch.get' });
 });
 
+test("whatever a viewer's tabs send at once, only the viewer's methods are published", { tags: 'slow' }, async () => {
+  const { address, hub } = await serve('viewer');
+  const published: string[] = [];
+  hub.attach('observer').subscribe('>', undefined, ({ subject }) => {
+    if (!subject.startsWith('_INBOX.')) published.push(subject);
+  });
+  const [first, second] = [await openTab(address), await openTab(address)];
+  const allowed = [...methods.reads, ...methods.signedMemberships];
+  const part = fc.constantFrom('shop', 'operator', 'viewer', 'actor.send', 'epoch.get', '.', '*', '>', ' ', '\r\n');
+  const mixture = fc.array(part, { maxLength: 4 }).map((parts) => parts.join(''));
+  const requests = fc.array(
+    fc.record({
+      to: fc.oneof(fc.constant('shop'), mixture),
+      verb: fc.oneof(fc.constantFrom(...Object.keys(verbs)), mixture),
+      subject: mixture,
+      role: part,
+      payload: fc.jsonValue(),
+    }),
+  );
+  await fc.assert(
+    fc.asyncProperty(requests, async (sent) => {
+      published.length = 0;
+      await Promise.all(sent.map((fields, index) => (index % 2 ? first : second).request({ ...read, ...fields })));
+      const expected = sent
+        .filter(({ to, verb }) => /^[a-z]+$/.test(to) && allowed.includes(verb))
+        .map(({ to, verb }) => `iso.v1.local.ask.${to}.viewer.${verb}`);
+      expect(published.toSorted()).toEqual(expected.toSorted());
+    }),
+  );
+});
+
 test('a request cannot choose its subject or its sender', async () => {
   const tab = await openTab((await serve('viewer')).address);
   const choices = { subject: 'shop.pay', from: 'operator', role: 'operator' };
@@ -140,7 +172,7 @@ test('closing a tab closes its connection to the bus, and no other', async () =>
   expect(await second.request(read)).toEqual({ subject: 'iso.v1.local.ask.shop.viewer.epoch.get' });
 });
 
-test('a tab that stops reading is disconnected', async () => {
+test('a tab that stops reading is disconnected', { tags: 'slow' }, async () => {
   const { address, publish, transports } = await serve('viewer');
   const tab = await openTab(address);
   tab.send({ type: 'watch', node: 'shop' });

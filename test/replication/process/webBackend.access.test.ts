@@ -3,6 +3,7 @@
 import { createServer } from 'node:http';
 import { expect, test } from 'vitest';
 import { createClock } from '../../../index.ts';
+import { controlRequestSchema } from '../../../replication/process/controlApi.ts';
 import { createFolderApiBackend } from '../../../replication/process/webBackend.ts';
 import { httpVerdict, listenDuringTest } from '../../support/web/requests.ts';
 
@@ -15,8 +16,15 @@ const ask = async (role: 'viewer' | 'operator', question: object) => {
   return httpVerdict(url, '/folders', {}, { folder: 0, question });
 };
 
-test.each([
+const verdicts = [
   [{ ask: 'status' }, allowed, allowed],
+  [{ ask: 'news' }, allowed, allowed],
+  [{ ask: 'conflicts' }, allowed, allowed],
+  [{ ask: 'conflict', path: 'a' }, allowed, allowed],
+  [{ ask: 'versions', path: 'a' }, allowed, allowed],
+  [{ ask: 'text', path: 'a' }, allowed, allowed],
+  [{ ask: 'preview', path: 'a', atMs: 0 }, allowed, allowed],
+  [{ ask: 'people' }, allowed, allowed],
   [{ ask: 'resolve', path: 'a' }, 'KEY_DENIED', allowed],
   [{ ask: 'restore', path: 'a', atMs: 0, to: 'b' }, 'KEY_DENIED', allowed],
   [{ ask: 'allowDeletions' }, 'KEY_DENIED', allowed],
@@ -24,6 +32,13 @@ test.each([
   [{ ask: 'remove', region: 'eu' }, 'KEY_DENIED', allowed],
   [{ ask: 'restore', path: 'a', atMs: 0, to: '/outside' }, 'KEY_DENIED', 'KEY_DENIED'],
   [{ ask: 'preview', path: 'a', atMs: 0, to: '/outside' }, 'KEY_DENIED', 'KEY_DENIED'],
-])('%j gives a viewer %s and an operator %s', async (question, viewer, operator) => {
+] as const;
+
+test('every kind of request is classified', () => {
+  const kinds = controlRequestSchema.options.map(({ shape }) => shape.ask.value);
+  expect(new Set(verdicts.map(([question]) => question.ask))).toEqual(new Set(kinds));
+});
+
+test.each(verdicts)('%j gives a viewer %s and an operator %s', async (question, viewer, operator) => {
   expect([await ask('viewer', question), await ask('operator', question)]).toEqual([viewer, operator]);
 });

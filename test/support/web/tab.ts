@@ -9,6 +9,8 @@ export const openTab = async (address: string) => {
   const url = new URL('bus', address);
   const socket = new WebSocket(url.href.replace(/^http/, 'ws'), { origin: url.origin });
   onTestFinished(() => socket.terminate());
+  // Each pending request waits with its own listener.
+  socket.setMaxListeners(0);
   const messages: ServerMessage[] = [];
   socket.on('message', (data) => messages.push(JSON.parse(String(data))));
   const next = async (matches: (message: ServerMessage) => boolean): Promise<ServerMessage> => {
