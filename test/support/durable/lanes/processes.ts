@@ -183,7 +183,11 @@ export class Processes {
 
   async #stopAll(): Promise<void> {
     const { clock, server } = this.deployment;
-    const isHealthy = () => !server.faults.isFull && server.faults.lostAckRate === 0 && this.areRunning;
+    const isHealthy = () =>
+      !server.faults.isFull &&
+      server.faults.lostAckRate === 0 &&
+      server.stalledUntilMs <= clock.elapsed() &&
+      this.areRunning;
     await clock.runUntil(() => isHealthy() && !this.#isVacant, limitMs, 'the end of the faults');
     this.#relaunches = false;
     for (const process of this.all) this.restart(process, 'stop', 0);
