@@ -45,7 +45,7 @@ export const isReadOnlyReplica = ({ host }: Pick<Partial<ReplicaContext>, 'host'
 /** Metadata key for the last known access level, which the status shows until the server has replied. */
 export const accessKey = 'access';
 
-export const accessLevelOf = ({ host, replica }: StatusContext): AccessLevel =>
+const accessLevelOf = ({ host, replica }: StatusContext): AccessLevel =>
   host?.may ?? (replica.records.metadata(accessKey) === 'read' ? 'read' : 'write');
 
 /** Returns the age in seconds of the oldest change still in flight in either direction. */

@@ -42,18 +42,24 @@ const readStatus = async ({ actors, token, key, poolId }: LaneTarget): Promise<L
   return status;
 };
 
-/** The jobs are listed from the store, because the owner does not keep delayed jobs in memory. */
+/**
+ * Without a pause, each cancellation would let the lane's next job start. The jobs are listed from the store, because
+ * the owner does not keep delayed jobs in memory.
+ */
 const cancelAll = async (target: LaneTarget, start: string | undefined, isOnePage = false) => {
   const { actors, key, cancel } = target;
   const lane = parseLaneKey(key)?.lane;
   let cancelled = 0;
+  const requirePause = async (): Promise<void> => {
+    if ((await readStatus(target)).isPaused) return;
+    const reason = cancelled === 0 ? 'must be paused first' : `was resumed after ${cancelled} jobs had been cancelled`;
+    throw new IsochronError('LANE_NOT_PAUSED', 409, `the lane '${lane}' ${reason}`, { details: { cancelled } });
+  };
+  await requirePause();
   for (let after = start; ; ) {
-    if (!(await readStatus(target)).isPaused) {
-      const message = `the lane '${lane}' must be paused, or each cancellation would let its next job start`;
-      throw new IsochronError('LANE_NOT_PAUSED', 409, message, { details: { cancelled } });
-    }
     const page = await actors.reading.keys({ state: 'working', lane, after });
     cancelled += (await Promise.all(page.actors.map((job) => cancel(job.key)))).filter(Boolean).length;
+    await requirePause();
     if (page.next === undefined) return { cancelled };
     if (isOnePage) return { cancelled, next: page.next };
     after = page.next;

@@ -98,6 +98,16 @@ describe.each(storageKinds)('on %s', (storage) => {
     expect([started, pool.status().waiting]).toEqual([['other'], 0]);
   });
 
+  test('cancelAll fails if the lane is resumed during the call', async () => {
+    const { start, settle } = deploy(storage);
+    const { pool, submit } = await start();
+    const lane = pool.lane('acme');
+    await settle(lane.pause());
+    await submit('acme', ...Array.from({ length: 50 }, (_, index) => `job ${index}`));
+    const resume = lane.status().then(() => lane.resume());
+    await expect(settle(Promise.all([lane.cancelAll(), resume]))).rejects.toThrow(/was resumed after \d+ jobs/);
+  });
+
   test("fromJob and an action's submissions obey the lane, and the action cannot pause it", async () => {
     const { job, start, started, settle, clock } = deploy(storage, { ordered: true }, 4);
     const machine = setup({

@@ -29,7 +29,7 @@ export const inputOf = ({ number, lane, id, priority, delayMs, workMs }: Job): J
   workMs,
 });
 export const handleOf = (pool: HookPool, { lane }: JobInput) => (lane === null ? pool : pool.lane(lane));
-export const optionsOf = ({ id = '', priority }: JobInput) => ({ id, ...(priority > 0 && { priority }) });
+const optionsOf = ({ id = '', priority }: JobInput) => ({ id, ...(priority > 0 && { priority }) });
 export const submit = (pool: HookPool, input: JobInput) =>
   handleOf(pool, input).submit(input, { ...optionsOf(input), delayMs: input.delayMs });
 export const run = (pool: HookPool, input: JobInput) => handleOf(pool, input).run(input, optionsOf(input));
