@@ -13,10 +13,8 @@ import { encodeWithSizeEstimate, OversizedError } from '../core/state/values.ts'
 import { DefinitionError } from '../options/definitionError.ts';
 import type { World } from '../world/world.ts';
 import type { EncodedOutcomes } from './activation/outcomes.ts';
+import { escapeKey, isValidKey, keyLengthMax, tokenLengthMax, unescapeToken } from './keyEscaping.ts';
 
-export const keyLengthMax = 128;
-/** A longer token would not fit into the keys of a store. */
-const tokenLengthMax = 118;
 /** In a token, each UTF-8 byte of an unsafe character is escaped as `=` and two hex digits. */
 const tokenPattern = /^(?:[\w:@+~!-]|=[0-9A-F]{2})+$/;
 /** A hashed token is this prefix, followed by the key's SHA-256 in base64url. */
@@ -30,10 +28,6 @@ const safeKeyPattern = /^[\w:@+~!-]+$/;
 const isTokenSafe = (key: string): boolean =>
   typeof key === 'string' && key.length <= tokenLengthMax && safeKeyPattern.test(key);
 
-/** A key must not contain a lone surrogate, which UTF-8 cannot represent. */
-export const isValidKey = (key: string): boolean =>
-  typeof key === 'string' && key.length >= 1 && key.length <= keyLengthMax && !/[\ud800-\udfff]/u.test(key);
-
 /**
  * Returns the form of a key that is safe in subjects and store keys.
  * @param field the name under which the caller has passed the key
@@ -46,17 +40,6 @@ export const tokenOf = (actor: string, key: string, field = 'key'): string => {
   if (token.length <= tokenLengthMax) return token;
   return isLegacyToken(key) ? key : hashPrefix + Buffer.from(sha256(utf8(key))).toString('base64url');
 };
-
-const escapeKey = (key: string): string =>
-  key.replace(/[^\w:@+~!-]/gu, (character) =>
-    Array.from(utf8(character), (byte) => `=${byte.toString(16).toUpperCase().padStart(2, '0')}`).join(''),
-  );
-
-const unescapeToken = (token: string): string =>
-  Buffer.from(
-    token.replace(/=(..)|./gs, (character, hex) => hex ?? character.charCodeAt(0).toString(16)),
-    'hex',
-  ).toString();
 
 const looksLikeToken = (text: string): boolean =>
   hashedTokenPattern.test(text) || (text.length <= tokenLengthMax && tokenPattern.test(text));
