@@ -5,7 +5,7 @@ import { isPlainObject } from '../../protocol/valueTypes.ts';
 import { stateNodesOf } from '../core/definition/machineNames.ts';
 import { transitionsOf } from '../core/machine/xstatePrivate.ts';
 
-const varyingPattern = /\b(?:now|random\w*|uuid\w*|nanoid|getSnapshot)\)?\(|new Date\b(?!\([^)])/;
+const varyingPattern = /\b(?:now|random\w*|uuid\w*|nanoid|getSnapshot)\)?\(|new\sDate\b(?!\([^)])/;
 const mutationPattern = /\bcontext\.[\w.]+(?:\s*[-+]?=[^=]|\+\+|--|\.(?:push|add|set|delete)\()/;
 
 export const replayLimitsOf = ({ config, root, implementations }: AnyStateMachine): ReplayLimits => {

@@ -270,7 +270,10 @@ it.concurrent('lists keyed actors on a plain NATS server, and shows the opened o
   await page.getByRole('link', { name: 'Hill Road 7/north' }).click();
   await page.getByText(/kWh\s*3/).waitFor();
   await send(2 ** 20);
-  await page.getByText(/kWh\s*1048576/).last().waitFor();
+  await page
+    .getByText(/kWh\s*1048576/)
+    .last()
+    .waitFor();
   await page.getByRole('button', { name: 'Pending' }).click();
   await page
     .getByLabel('Pending')
