@@ -21,10 +21,14 @@ export class PositionHeap {
     this.#put(index, token, position);
   }
 
-  clear(): void {
-    if (this.#tokens.length === 0) return;
+  /** Discards the outdated entries once they are the majority, because a paused lane never calls `findFirst`. */
+  compact(current: ReadonlyMap<string, number>, currentCount: number): void {
+    const tokens = this.#tokens;
+    if (tokens.length <= 2 * currentCount) return;
     this.#tokens = [];
     this.#positions = [];
+    if (currentCount === 0) return;
+    for (const token of new Set(tokens)) if (current.has(token)) this.push(token, current.get(token) as number);
   }
 
   #shift(): void {

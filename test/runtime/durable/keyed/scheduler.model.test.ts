@@ -3,7 +3,7 @@
  * starts, which lag behind the turns, so the exact order of turns is checked here.
  */
 import fc from 'fast-check';
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { laneKeyOf, laneOfToken } from '../../../../runtime/durable/keyed/laneKeys.ts';
 import { type LaneRules, Scheduler } from '../../../../runtime/durable/keyed/scheduler.ts';
 import { tokenOf } from '../../../../runtime/durable/record.ts';
@@ -176,6 +176,21 @@ test('a ready lane keeps its turn when it gets a rate limit whose interval has a
   scheduler.queue(tokenIn('b', '1'), 2, 0);
   scheduler.setRules(first, { ...unlimited, intervalMs: 30 }, 30);
   expect(scheduler.peek(30)?.name).toBe(first);
+});
+
+test('a paused lane keeps nothing for the jobs that were cancelled in it', () => {
+  const paused = { concurrency: 1, intervalMs: 0, isPaused: true, isOrdered: false };
+  const scheduler = new Scheduler({ rules: paused, read: () => expect.unreachable() }, 0);
+  scheduler.queue(tokenIn('a', 'last'), 2_001, 0);
+  scheduler.queue(tokenIn('a', 'first'), 2_000, 0);
+  for (let position = 1; position <= 1_000; position++) {
+    scheduler.queue(tokenIn('a', `${position}`), position, 0);
+    scheduler.move(tokenIn('a', `${position}`), undefined, 0);
+  }
+  // The search for the first job looks up each entry that is left before it.
+  const lookUp = vi.spyOn(scheduler.positions, 'get');
+  expect(scheduler.headOf(laneOfToken(tokenIn('a', '')))).toBe(tokenIn('a', 'first'));
+  expect(lookUp.mock.calls.length).toBeLessThanOrEqual(4);
 });
 
 // A shard consists of whole hash slots, whatever the shard count.
