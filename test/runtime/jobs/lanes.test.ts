@@ -225,6 +225,27 @@ describe('a refusal', () => {
     expect(await settle(lane.run('x', { id: 'a'.repeat(109) }))).toBe('x');
   });
 
+  test.each([
+    [9, ['x']],
+    [100, []],
+  ])("of fromJob's priority holds even if the state is left at once: %i starts %o", async (priority, expected) => {
+    const { job, start, settle, clock, started } = deploy('a local store');
+    const hook = fromJob(job, { cancels: false, lane: () => 'acme', priority: () => priority });
+    const machine = setup({ actors: { hook } }).createMachine({
+      initial: 'idle',
+      states: {
+        idle: { on: { invoke: 'waiting' } },
+        waiting: { invoke: { src: 'hook', input: 'x', onError: 'idle' }, on: { leave: 'idle' } },
+      },
+    });
+    const sender = defineActor({ name: 'sender', machine, durable: { version: 1 } });
+    const ref = (await start(keyed(sender))).system.actor(sender, 'one');
+    // The first event is sent alone, so the other two share a commit.
+    await settle(Promise.all([ref.send({ type: 'leave' }), ref.send({ type: 'invoke' }), ref.send({ type: 'leave' })]));
+    await clock.advance(5_000);
+    expect(started).toEqual(expected);
+  });
+
   test("of fromJob's lane in a plain actor reaches onError", async () => {
     const { job, start, clock, started } = deploy('a local store');
     const machine = setup({ actors: { hook: fromJob(job, { lane: () => 'acme' }) } }).createMachine({
