@@ -1,18 +1,16 @@
 /** Carries out the commands for one lane, whichever process owns it. */
 import { IsochronError } from '../../protocol/errors.ts';
-import type { LaneCommand, LaneOptions, LaneStatus } from '../core/definition/job.ts';
+import type { LaneCommand, LaneStatus } from '../core/definition/job.ts';
 import { UnitStateError } from '../core/errors.ts';
 import { isHandled } from '../core/messaging/envelope.ts';
-import type { KeyedActorTarget } from '../core/messaging/keyedActors.ts';
 import { parseLaneKey } from '../durable/keyed/laneKeys.ts';
 import { checkOptions } from '../options/check.ts';
 import { DefinitionError } from '../options/definitionError.ts';
 import { optionTable } from '../options/table.ts';
+import type { JobClientOptions } from './jobClient.ts';
 
 /** The lane's record. */
-interface LaneTarget extends KeyedActorTarget {
-  readonly poolId: string;
-  readonly options: LaneOptions;
+interface LaneTarget extends JobClientOptions {
   readonly cancel: (key: string) => Promise<boolean>;
 }
 
@@ -20,25 +18,25 @@ export const orderedConcurrencyMessage = 'cannot be combined with `ordered`, whi
 const earlierOwnerText = 'is owned by a process of release 0.10, which has no lanes';
 
 export const runLaneCommand = async (target: LaneTarget, command: LaneCommand): Promise<unknown> => {
-  const { actors, token, key, poolId, options } = target;
+  const { id, actors, token, key, localJobs } = target;
   if (command.type === 'status') return readStatus(target);
   if (command.type === 'cancelAll') return cancelAll(target, command.after, command.isOnePage);
   if (command.type === 'setLimits') {
     checkOptions('setLimits', { limits: command.limits }, optionTable.setLimits);
-    if (options.ordered === true && command.limits.concurrency !== undefined)
-      throw new DefinitionError(poolId, 'limits.concurrency', orderedConcurrencyMessage);
+    if (localJobs.lanes.ordered === true && command.limits.concurrency !== undefined)
+      throw new DefinitionError(localJobs.poolId, 'limits.concurrency', orderedConcurrencyMessage);
   }
   // A call from a thread or process adds a signal to the command, which cannot be sent.
   const event = command.type === 'setLimits' ? { type: command.type, limits: command.limits } : { type: command.type };
   const outcome = await actors.post(token, key, event);
   if (isHandled(outcome)) return undefined;
   const reason = outcome.type === 'ignored' ? earlierOwnerText : `has not confirmed the change (${outcome.reason})`;
-  throw new UnitStateError(`${poolId}/${token}`, reason);
+  throw new UnitStateError(id, reason);
 };
 
-const readStatus = async ({ actors, token, key, poolId }: LaneTarget): Promise<LaneStatus> => {
+const readStatus = async ({ id, actors, token, key }: LaneTarget): Promise<LaneStatus> => {
   const status = (await actors.lookAt(token, key)).context as LaneStatus;
-  if (status.isPaused === undefined) throw new UnitStateError(`${poolId}/${token}`, earlierOwnerText);
+  if (status.isPaused === undefined) throw new UnitStateError(id, earlierOwnerText);
   return status;
 };
 
