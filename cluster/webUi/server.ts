@@ -31,6 +31,8 @@ import { notFoundResponse, serveStaticFile } from './staticFiles.ts';
 import type { ServerInfo, UiRole } from './tabMessages.ts';
 import { clusterUpstream, type Upstream } from './upstream.ts';
 
+type WebUiCaller = Pick<Caller, 'clock' | 'env' | 'onExit'>;
+
 interface ClusterWebUiOptions {
   readonly files: Pick<ClusterFiles, 'dir' | 'config'>;
   readonly role: UiRole;
@@ -47,35 +49,34 @@ interface ClusterWebUiOptions {
  * @throws FileError, or a system error if the port cannot be opened
  */
 export const serveClusterWebUi = async (
-  { clock, env, onExit }: Pick<Caller, 'clock' | 'env' | 'onExit'>,
+  caller: WebUiCaller,
   { files, role, port, gatherer, locate }: ClusterWebUiOptions,
 ): Promise<string> => {
+  const { clock, onExit } = caller;
   // The command fails at once if the key is unreadable, instead of printing an address that cannot work.
   readNkey(clusterPaths(files.dir).key(role));
   const { cluster: name, systemKey } = files.config;
   const recorder = gatherer === undefined ? undefined : recordTimeline(clock, gatherer);
+  if (recorder !== undefined) onExit(recorder.stop);
   const timeline = async () => recorder?.history() ?? fetchTimeline(clock, locate().record?.console);
   const logs = (id: string, sinceMs: number): readonly LogLine[] =>
     readLogs(clusterPaths(files.dir).logs, id, Math.max(sinceMs, clock.now() - logWindowMs));
   const cluster = { name, systemKey, jetStreamNodes: configuredServerNames(files), history: { timeline, logs } };
   const upstream = clusterUpstream(name, locate);
-  const { url, close } = await serveWebUi({
-    clock,
-    cluster,
-    role,
-    getUpstream: () => upstream,
-    port,
-    programs: createProgramHub({ clock, runs: createRunStore(env) }),
-  });
-  onExit(() => {
-    recorder?.stop();
-    return close();
-  });
-  return addressWithRole(url, role);
+  return serveUntilExit(caller, { cluster, role, getUpstream: () => upstream, port });
 };
 
-/** The fragment only tells people what kind of address they have. The server takes the role from its own options. */
-export const addressWithRole = (url: string, role: UiRole): string => `${url}/#${role}`;
+/** Serves the web UI until the command exits, and returns its URL. @throws a system error if the port cannot be opened */
+export const serveUntilExit = async (
+  caller: WebUiCaller,
+  options: Omit<WebUiOptions, 'clock' | 'programs'>,
+  programs = createPersistentHub(caller),
+): Promise<string> => {
+  const { url, close } = await serveWebUi({ ...options, clock: caller.clock, programs });
+  caller.onExit(close);
+  // The fragment only tells people what kind of address they have. The server takes the role from its own options.
+  return options.role === undefined ? `${url}/` : `${url}/#${options.role}`;
+};
 
 /** The first poll of a tab waits for the timeline, so a hung `isochron up` must not delay it for long. */
 const timelineTimeoutMs = 2_000;
@@ -89,8 +90,9 @@ const fetchTimeline = async (clock: Clock, upAddress: string | null | undefined)
   }).catch(() => undefined);
 };
 
-/** Returns the on-disk store for runs of inspected applications. All of this user's web UI servers share it. */
-export const createRunStore = (env: Caller['env']): RunStore => new RunStore(join(stateDirectory(env), '..', 'runs'));
+/** Creates a hub that stores the runs of inspected applications on disk. All of this user's servers share those runs. */
+export const createPersistentHub = ({ clock, env }: WebUiCaller): ProgramHub =>
+  createProgramHub({ clock, runs: new RunStore(join(stateDirectory(env), '..', 'runs')) });
 
 /** Logs are served for the same period as the timeline. */
 const logWindowMs = 3_600_000;
@@ -148,7 +150,7 @@ interface RequestHandler {
 interface WebUiOptions {
   readonly clock: Clock;
   /** The cluster to show, or undefined if the web UI runs without one. */
-  readonly cluster:
+  readonly cluster?:
     | {
         readonly name: string;
         readonly systemKey: string;

@@ -76,10 +76,7 @@ const ageNotice = $derived(view === 'programs' ? '' : (session.connected?.watch.
 const conflictCount = $derived(folders?.all.reduce((sum, { status }) => sum + (status?.conflicts ?? 0), 0) ?? 0);
 
 $effect(() => {
-  if (session.serverInfo?.hasFolders !== true || session.serverInfo.role === null) return;
-  const newFolders = new Folders();
-  folders = newFolders;
-  return () => newFolders.close();
+  if (session.serverInfo?.hasFolders && session.serverInfo.role !== null) folders ??= new Folders();
 });
 $effect(() => {
   const subject = session.serverInfo?.cluster ?? folders?.all.map(({ name }) => name).join(', ');

@@ -1,5 +1,7 @@
 <script lang="ts">
 /** The dialog that lists the keyboard shortcuts. */
+import { showModal } from './showModal.ts';
+
 interface Props {
   readonly onclose: () => void;
 }
@@ -18,12 +20,7 @@ const keys = [
 ] as const;
 </script>
 
-<dialog
-  class="panel"
-  aria-labelledby="keys-title"
-  {@attach (dialog: HTMLDialogElement) => dialog.showModal()}
-  {onclose}
->
+<dialog class="panel" aria-labelledby="keys-title" {@attach showModal} {onclose}>
   <h2 id="keys-title">Keyboard shortcuts</h2>
   <dl>
     {#each keys as [key, description] (key)}

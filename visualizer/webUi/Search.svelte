@@ -1,5 +1,6 @@
 <script lang="ts">
 import type { Finder, SearchResult } from './searchScope.svelte.ts';
+import { showModal } from './showModal.ts';
 /** The search dialog for the actors of the cluster and of inspected programs, and for the open actor's states and context. */
 import { type ActorRow, createRowMatcher } from './tree/rows.ts';
 
@@ -41,7 +42,7 @@ const onkeydown = (event: KeyboardEvent): void => {
 };
 </script>
 
-<dialog class="panel" aria-label="Search" {@attach (dialog: HTMLDialogElement) => dialog.showModal()} {onclose}>
+<dialog class="panel" aria-label="Search" {@attach showModal} {onclose}>
   <input
     role="combobox"
     aria-expanded="true"

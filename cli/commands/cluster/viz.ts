@@ -14,8 +14,7 @@ import { listApplications } from '../../../cluster/serverApplications.ts';
 import { resolveServerLogin } from '../../../cluster/serverLogin.ts';
 import { isApplication, targetOf } from '../../../cluster/target.ts';
 import { simulateMachine } from '../../../cluster/webUi/machineSimulation.ts';
-import { createProgramHub } from '../../../cluster/webUi/programs.ts';
-import { addressWithRole, createRunStore, serveClusterWebUi, serveWebUi } from '../../../cluster/webUi/server.ts';
+import { createPersistentHub, serveClusterWebUi, serveUntilExit } from '../../../cluster/webUi/server.ts';
 import { localUpstream, serverUpstream, type Upstream } from '../../../cluster/webUi/upstream.ts';
 import { openFolderHub } from '../../../replication/index.ts';
 import type { Arguments } from '../../arguments.ts';
@@ -32,7 +31,9 @@ export const run = async (context: Context, args: Arguments<'viz'>): Promise<Exi
   const role = args.operator ? 'operator' : 'viewer';
   if (file !== undefined && statSync(resolve(context.cwd, file), { throwIfNoEntry: false })?.isDirectory()) {
     checkMode('viz', args, { text: 'on synced folders', refuses: ['name', 'input'] });
-    return printAndWait(context, await serveFolders(context, { paths: [file, ...otherPaths], role, port }));
+    const paths = args.file.map((path) => resolve(context.cwd, path));
+    const folders = await openFolderHub({ folders: paths, role, clock: context.clock });
+    return printAndWait(context, await serveUntilExit(context, { role, port, folders }));
   }
   if (otherPaths.length > 0) throw new UsageError('viz accepts either one machine file or several synced folders');
   for (const option of ['name', 'input'] as const)
@@ -90,7 +91,7 @@ const showRunningActors = async (context: Context, access: AccessOptions): Promi
     if (target.kind === 'nats') await listApplications(context, target);
     const upstream =
       target.kind === 'nats' ? serverUpstream(resolveServerLogin(context, target.url)) : localUpstream(target.hub);
-    return await printAndWait(context, await serveStandalone(context, upstream, access));
+    return await printAndWait(context, await serveUntilExit(context, { ...access, getUpstream: () => upstream }));
   } catch (error) {
     if (!(error instanceof ClusterUnavailableError)) throw error;
     const hint = target.kind === 'cluster' ? target.hint : undefined;
@@ -110,17 +111,9 @@ const showRunningActors = async (context: Context, access: AccessOptions): Promi
  * them starts.
  */
 const serveWhileAwaitingApplications = async (context: Context, port: number | undefined): Promise<string> => {
-  const { clock, env, onExit, output } = context;
+  const { output } = context;
   let upstream: Upstream | undefined;
-  const programHub = createProgramHub({ clock, runs: createRunStore(env) });
-  const { url, close } = await serveWebUi({
-    clock,
-    cluster: undefined,
-    getUpstream: () => upstream,
-    programs: programHub,
-    port,
-  });
-  onExit(close);
+  const url = await serveUntilExit(context, { port, getUpstream: () => upstream });
   connectLocalApplications(context, { waitForFirst: true }).then(
     (applications) => {
       if (applications === undefined) return;
@@ -129,7 +122,7 @@ const serveWhileAwaitingApplications = async (context: Context, port: number | u
     },
     (error: unknown) => output.message(messageOf(error)),
   );
-  return `${url}/`;
+  return url;
 };
 
 const showCluster = async (context: Context, { role, port }: AccessOptions): Promise<ExitCode | undefined> => {
@@ -165,48 +158,11 @@ interface MachineOptions {
 }
 
 const serveApplications = async (context: Context, { file, name, input, port }: MachineOptions): Promise<string> => {
-  const { clock, env, random, onExit } = context;
-  const programHub = createProgramHub({ clock, runs: createRunStore(env) });
+  const { clock, random, onExit } = context;
+  const programHub = createPersistentHub(context);
   const simulation =
     file === undefined ? undefined : await simulateMachine(programHub, { clock, random }, { file, name, input });
   if (simulation !== undefined) onExit(simulation.end);
-  const { url, close } = await serveWebUi({ clock, cluster: undefined, programs: programHub, port });
-  onExit(close);
-  return simulation === undefined ? `${url}/` : `${url}/#view=programs&actor=${simulation.actor}`;
-};
-
-/** Serves the web UI for applications without a cluster, which are on a NATS server or behind local sockets. */
-const serveStandalone = async (
-  { clock, env, onExit }: Context,
-  upstream: Upstream,
-  { role, port }: AccessOptions,
-): Promise<string> => {
-  const programHub = createProgramHub({ clock, runs: createRunStore(env) });
-  const { url, close } = await serveWebUi({
-    clock,
-    cluster: undefined,
-    role,
-    getUpstream: () => upstream,
-    programs: programHub,
-    port,
-  });
-  onExit(close);
-  return addressWithRole(url, role);
-};
-
-interface FolderOptions {
-  /** The synced folders, or paths inside them. */
-  readonly paths: readonly string[];
-  readonly role: 'operator' | 'viewer';
-  readonly port: number | undefined;
-}
-
-/** @throws FileError if a path is not in a synced folder */
-const serveFolders = async (context: Context, { role, paths, port }: FolderOptions): Promise<string> => {
-  const { clock, cwd, env, onExit } = context;
-  const folders = await openFolderHub({ folders: paths.map((path) => resolve(cwd, path)), role, clock });
-  const programHub = createProgramHub({ clock, runs: createRunStore(env) });
-  const { url, close } = await serveWebUi({ clock, cluster: undefined, role, programs: programHub, folders, port });
-  onExit(close);
-  return addressWithRole(url, role);
+  const url = await serveUntilExit(context, { port }, programHub);
+  return simulation === undefined ? url : `${url}#view=programs&actor=${simulation.actor}`;
 };

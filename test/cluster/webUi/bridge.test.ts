@@ -5,7 +5,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import type { Transport } from '../../../bus/bus.ts';
 import { MemoryHub } from '../../../bus/memory.ts';
 import { createProgramHub } from '../../../cluster/webUi/programs.ts';
-import { addressWithRole, serveWebUi } from '../../../cluster/webUi/server.ts';
+import { serveWebUi } from '../../../cluster/webUi/server.ts';
 import type { UiRole } from '../../../cluster/webUi/tabMessages.ts';
 import { localUpstream } from '../../../cluster/webUi/upstream.ts';
 import { verbs } from '../../../protocol/verbs.ts';
@@ -36,7 +36,7 @@ const serve = async (role: UiRole) => {
   onTestFinished(close);
   const publish = (subject: string, text: string): void =>
     node.publish(`iso.v1.local.${subject}`, text, undefined, undefined);
-  return { address: addressWithRole(url, role), hub, publish, received, transports };
+  return { address: `${url}/#${role}`, hub, publish, received, transports };
 };
 
 const words = (text: string): readonly string[] => text.trim().split(/\s+/);

@@ -1,5 +1,6 @@
 <script lang="ts">
 /** The dialog of `askToConfirm`. Cancel comes first and so has the focus, which makes a repeated Enter harmless. */
+import { showModal } from '../showModal.ts';
 import { escapeControlChars } from '../text.ts';
 
 type Props = Readonly<Record<'question' | 'loss' | 'action', string>> & {
@@ -11,7 +12,7 @@ const { question, loss, action, onanswer }: Props = $props();
 <dialog
   class="panel"
   aria-labelledby="confirm-title"
-  {@attach (dialog: HTMLDialogElement) => dialog.showModal()}
+  {@attach showModal}
   onclose={({ currentTarget }) => onanswer(currentTarget.returnValue === 'confirmed')}
 >
   <h2 id="confirm-title">{escapeControlChars(question)}</h2>

@@ -5,10 +5,11 @@ import { hasLatestChanges, listUnsynced } from '../../../replication/messages/su
 import { Command } from '../commands/command.svelte.ts';
 import OutcomeText from '../commands/OutcomeText.svelte';
 import { uiErrorText } from '../commands/outcome.ts';
+import { poll } from '../poll.ts';
+import { showModal } from '../showModal.ts';
 import { dateTimeText, durationSummary, escapeControlChars } from '../text.ts';
 import CopyText from './CopyText.svelte';
 import type { Folder } from './folders.svelte.ts';
-import { FolderMembers } from './people.svelte.ts';
 
 interface Props {
   readonly folder: Folder;
@@ -17,9 +18,14 @@ interface Props {
 }
 const { folder, canEdit, status }: Props = $props();
 
-const members = $derived(new FolderMembers(folder));
+const refreshMs = 15_000;
+let members = $state.raw<RegionAnswers['people']>();
+/** While the server is unreachable, the last known list is kept. */
+const loadMembers = async (): Promise<void> => {
+  members = await folder.request({ ask: 'people' }).catch(() => members);
+};
 const isRunning = $derived(status.isRunning);
-$effect(() => (isRunning ? members.follow() : undefined));
+$effect(() => (isRunning ? poll(refreshMs, loadMembers) : undefined));
 
 type Peer = RegionStatus['others'][number];
 const syncSummary = (replica: Peer): string => {
@@ -34,7 +40,7 @@ const remove = (region: string): void =>
   void removal.run(
     async () => {
       const { notes } = await folder.request({ ask: 'remove', region });
-      await Promise.all([members.refresh(), folder.refresh()]);
+      await Promise.all([loadMembers(), folder.refresh()]);
       return [`${region} was removed.`, ...notes].join('\n');
     },
     {
@@ -71,7 +77,7 @@ const invite = (event: SubmitEvent): void => {
     return undefined;
   });
 };
-const mayInvite = $derived(canEdit && members.people?.mayInvite === true);
+const mayInvite = $derived(canEdit && members?.mayInvite === true);
 </script>
 
 <section aria-label="Shared with">
@@ -100,7 +106,7 @@ const mayInvite = $derived(canEdit && members.people?.mayInvite === true);
         <tr data-region={peer.region}>
           <th scope="row">
             {peer.region}
-            {#if members.accessLevel(peer.region) === 'read'}
+            {#if members?.people.find(({ region }) => region === peer.region)?.may === 'read'}
               <span class="tag">read-only</span>
             {/if}
           </th>
@@ -151,12 +157,7 @@ const mayInvite = $derived(canEdit && members.people?.mayInvite === true);
 </section>
 
 {#if inviting !== undefined}
-  <dialog
-    class="panel"
-    aria-labelledby="people-title"
-    {@attach (dialog: HTMLDialogElement) => dialog.showModal()}
-    onclose={closeDialog}
-  >
+  <dialog class="panel" aria-labelledby="people-title" {@attach showModal} onclose={closeDialog}>
     {#if invitation === undefined}
       <form onsubmit={invite}>
         <h2 id="people-title">Invite someone</h2>
@@ -168,7 +169,7 @@ const mayInvite = $derived(canEdit && members.people?.mayInvite === true);
           maxlength="32"
           bind:value={name}
         >
-        {#if members.people?.isOwnServer}
+        {#if members?.isOwnServer}
           <label><input type="checkbox" bind:checked={mayOnlyRead}> Read-only access</label>
         {/if}
         <div class="end">

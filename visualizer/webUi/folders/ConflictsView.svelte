@@ -4,7 +4,9 @@ import { type Snippet, tick } from 'svelte';
 import type { ConflictVersion } from '../../../replication/index.ts';
 import { Command } from '../commands/command.svelte.ts';
 import OutcomeText from '../commands/OutcomeText.svelte';
-import { type Outcome, outcomeOfError, uiErrorText } from '../commands/outcome.ts';
+import { type Outcome, outcomeOfError } from '../commands/outcome.ts';
+import { poll } from '../poll.ts';
+import { showModal } from '../showModal.ts';
 import { countText, escapeControlChars } from '../text.ts';
 import BranchCard from './BranchCard.svelte';
 import ConflictCard from './ConflictCard.svelte';
@@ -38,20 +40,14 @@ const visibleConflicts = $derived.by(() => {
 });
 
 const refresh = async (): Promise<void> => {
-  try {
-    const reply = await folder.request({ ask: 'conflicts' });
-    if (conflicts === undefined) expandedPath = reply[0]?.path;
-    conflicts = reply as readonly ConflictWithCommand[];
-    errorMessage = '';
-  } catch (error) {
-    errorMessage = uiErrorText(error);
-  }
+  const reply = await folder.request({ ask: 'conflicts' });
+  if (conflicts === undefined) expandedPath = reply[0]?.path;
+  conflicts = reply as readonly ConflictWithCommand[];
 };
 $effect(() => {
-  if (conflictCount === undefined) return;
-  void refresh();
-  const timer = setInterval(() => void refresh(), refreshMs);
-  return () => clearInterval(timer);
+  // Each outcome reloads the list.
+  void command.outcome;
+  return conflictCount === undefined ? undefined : poll(refreshMs, refresh, (message) => (errorMessage = message));
 });
 
 const isGitConflict = ({ git, reftable }: ConflictWithCommand): boolean => git !== undefined || reftable !== undefined;
@@ -129,7 +125,6 @@ const resolveAll = async (): Promise<Outcome> => {
     processedCount += batch.length;
   }
   closeBulkDialog();
-  await refresh();
   const resolvedCount = processedCount - problems.length;
   const text = await folder.describeChange(`Resolved ${resolvedCount} of ${countText(targets.length, 'conflict')}`);
   const [problem] = problems;
@@ -219,12 +214,7 @@ const closeBulkDialog = (): void => {
 </div>
 
 {#if bulkConflicts !== undefined}
-  <dialog
-    class="panel"
-    aria-labelledby="all-title"
-    {@attach (dialog: HTMLDialogElement) => dialog.showModal()}
-    onclose={closeBulkDialog}
-  >
+  <dialog class="panel" aria-labelledby="all-title" {@attach showModal} onclose={closeBulkDialog}>
     <form onsubmit={submitBulkDialog}>
       <h2 id="all-title">Resolve {countText(bulkConflicts.length, 'conflict')}</h2>
       <fieldset disabled={isBusy}>

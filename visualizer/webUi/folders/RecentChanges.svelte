@@ -1,6 +1,7 @@
 <script lang="ts">
 /** Lists who recently added, changed or deleted which files. */
 import type { FolderActivity, RegionStatus } from '../../../replication/index.ts';
+import { poll } from '../poll.ts';
 import { countText, dateTimeText, escapeControlChars } from '../text.ts';
 import type { Folder } from './folders.svelte.ts';
 
@@ -20,18 +21,10 @@ let showsAll = $state(false);
 const reloadKey = $derived(`${status.files} ${status.versions.revision} ${status.conflicts}`);
 $effect(() => {
   if (reloadKey === '') return;
-  const loadActivities = (): void => {
-    folder.request({ ask: 'news' }).then(
-      (reply) => {
-        activities = reply;
-      },
-      // The folder card already shows the error.
-      () => undefined,
-    );
-  };
-  loadActivities();
-  const timer = setInterval(loadActivities, refreshMs);
-  return () => clearInterval(timer);
+  return poll(refreshMs, async () => {
+    // The folder card already shows the error.
+    activities = await folder.request({ ask: 'news' }).catch(() => activities);
+  });
 });
 
 const activityText = ({ count: fileCount, folder: parent, isPartial, paths, what: action }: FolderActivity): string => {

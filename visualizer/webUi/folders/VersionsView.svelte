@@ -6,6 +6,7 @@ import { unsyncedRestoreText } from '../../../replication/messages/summary.ts';
 import { Command } from '../commands/command.svelte.ts';
 import OutcomeText from '../commands/OutcomeText.svelte';
 import { type Outcome, uiErrorText } from '../commands/outcome.ts';
+import { Preview } from '../commands/preview.svelte.ts';
 import type { Router } from '../router.svelte.ts';
 import { countText, dateTimeText, durationSummary, escapeControlChars, fileSizeText } from '../text.ts';
 import Comparison from './Comparison.svelte';
@@ -46,10 +47,10 @@ const isBusy = $derived(command.isRunning);
 /** The expanded groups, and the version being viewed. */
 let expandedGroups = $state.raw<ReadonlySet<string>>(new Set());
 let viewedKey = $state<string>();
-let contents = $state.raw<{ readonly key: string; readonly texts: readonly RegionAnswers['text'][] }>();
 
 const versionKey = ({ path, untilMs }: VersionView): string => `${untilMs} ${path}`;
-const alertText = $derived(errorMessage || folder.errorMessage);
+const comparison = new Preview<string | undefined, readonly RegionAnswers['text'][]>(() => viewedKey);
+const alertText = $derived(errorMessage || comparison.state.errorMessage || folder.errorMessage);
 const retentionMs = $derived(folder.status?.versions.keptMs ?? 0);
 
 interface Group {
@@ -85,7 +86,6 @@ const loadVersions = async (): Promise<void> => {
     if (query.path !== router.path || query.name !== searchText) return;
     versions = reply;
     errorMessage = '';
-    await loadContents();
   } catch (error) {
     errorMessage = uiErrorText(error);
   }
@@ -137,20 +137,13 @@ const restoreGroup = (batch: readonly VersionView[]): Promise<void> =>
     only: batch.map(({ path }) => path),
   });
 
-/** Loads the viewed version and the current one, which can change while the comparison is open. */
-const loadContents = async (): Promise<void> => {
-  const key = viewedKey;
-  const version = versions?.find((candidate) => versionKey(candidate) === key);
-  if (key === undefined || version === undefined) return;
-  const { hash, path } = version;
-  const texts = await Promise.all([folder.request({ ask: 'text', path, hash }), folder.request({ ask: 'text', path })]);
-  if (key === viewedKey) contents = { key, texts };
-};
-const toggleDiff = (key: string): void => {
-  viewedKey = viewedKey === key ? undefined : key;
-  contents = undefined;
-  loadContents().catch((error: unknown) => (errorMessage = uiErrorText(error)));
-};
+// The comparison is reloaded with the list, because the current version can change while it is open.
+$effect(() => {
+  const version = versions?.find((candidate) => versionKey(candidate) === viewedKey);
+  if (version === undefined) return;
+  const readText = (hash?: string) => folder.request({ ask: 'text', path: version.path, ...(hash && { hash }) });
+  void comparison.load(() => Promise.all([readText(version.hash), readText()]));
+});
 
 const toggleGroup = (key: string): void => {
   expandedGroups = new Set(
@@ -200,7 +193,7 @@ const commonFolder = (batch: readonly VersionView[]): string =>
         class="quiet"
         aria-expanded={isViewed}
         aria-label="View {escapeControlChars(version.path)}"
-        onclick={() => toggleDiff(key)}
+        onclick={() => (viewedKey = isViewed ? undefined : key)}
       >
         View
       </button>
@@ -214,8 +207,8 @@ const commonFolder = (batch: readonly VersionView[]): string =>
         </button>
       {/if}
     </div>
-    {#if contents?.key === key}
-      {@const [old, current] = contents.texts}
+    {#if comparison.state.shown?.inputs === key}
+      {@const [old, current] = comparison.state.shown.result}
       <div class="text">
         {#if current?.hash === version.hash}
           <p class="dim">This version is identical to the current one.</p>

@@ -1,8 +1,9 @@
 /** The client for the synced-folder API of the web UI server. */
-import { BusUnavailableError, RemoteError } from '../../../bus/errors.ts';
+
 import type { Conflict, RegionAnswers, RegionQuestion, RegionStatus } from '../../../replication/index.ts';
 import { describeDelivery } from '../../../replication/messages/summary.ts';
-import { serverGoneText } from '../accessText.ts';
+import { callServer } from '../callServer.ts';
+import { poll } from '../poll.ts';
 
 export type RestoreRequest = Omit<Extract<RegionQuestion, { ask: 'restore' }>, 'ask'>;
 
@@ -22,19 +23,6 @@ const pollMs = 1_000;
 /** A folder that is not syncing is polled less often, because each request reads its database from disk. */
 const idlePollMs = 5_000;
 
-/** @throws RemoteError with the server's message, or BusUnavailableError */
-const callFolderApi = async (body?: object): Promise<unknown> => {
-  const headers = { 'Content-Type': 'application/json' };
-  const request = body === undefined ? {} : { method: 'POST', body: JSON.stringify(body) };
-  const response = await fetch('folders', { headers, ...request }).catch(() => {
-    throw new BusUnavailableError(serverGoneText);
-  });
-  const reply: unknown = await response.json();
-  if (response.ok) return reply;
-  const { code, message } = (reply as { readonly error: { readonly code: string; readonly message: string } }).error;
-  throw new RemoteError(code, response.status, message);
-};
-
 export class Folder {
   readonly name: string;
   readonly path: string;
@@ -50,13 +38,15 @@ export class Folder {
   /** The time and byte count at which each running transfer was first seen, by path. */
   #transferStarts: ReadonlyMap<string, { readonly atMs: number; readonly bytes: number }> = new Map();
   readonly #index: number;
-  #timer: ReturnType<typeof setTimeout> | undefined;
 
   constructor({ name, path, word: quotedPath }: FolderInfo, index: number) {
     this.name = name;
     this.path = path;
     this.quotedPath = quotedPath;
     this.#index = index;
+    // A folder is polled for as long as the tab is open.
+    const intervalMs = (): number => (this.status?.isRunning === true ? pollMs : idlePollMs);
+    poll(intervalMs, () => this.refresh());
   }
 
   /**
@@ -64,12 +54,10 @@ export class Folder {
    * @throws Error with the replica's message
    */
   async request<Q extends RegionQuestion>(question: Q): Promise<RegionAnswers[Q['ask']]> {
-    return (await callFolderApi({ folder: this.#index, question })) as RegionAnswers[Q['ask']];
+    return (await callServer('folders', { folder: this.#index, question })) as RegionAnswers[Q['ask']];
   }
 
-  /** Refreshes the status now, and schedules the next refresh. */
   async refresh(): Promise<void> {
-    clearTimeout(this.#timer);
     try {
       this.status = await this.request({ ask: 'status' });
       this.errorMessage = '';
@@ -77,8 +65,6 @@ export class Folder {
     } catch (error) {
       this.errorMessage = (error as Error).message;
     }
-    clearTimeout(this.#timer);
-    this.#timer = setTimeout(() => void this.refresh(), this.status?.isRunning === true ? pollMs : idlePollMs);
   }
 
   /** Completes the report of a local change with whether it will reach the other computers. */
@@ -87,10 +73,6 @@ export class Folder {
     return this.status === undefined || this.errorMessage !== ''
       ? `${text}; it is unknown whether other computers will get the change.`
       : `${text}; ${describeDelivery(this.status)}.`;
-  }
-
-  close(): void {
-    clearTimeout(this.#timer);
   }
 
   /** Estimates the remaining time of a transfer. Returns undefined until it has made progress. */
@@ -128,19 +110,14 @@ export class Folders {
 
   async #loadFolders(): Promise<void> {
     try {
-      const { as: role, folders } = (await callFolderApi()) as {
+      const { as: role, folders } = (await callServer('folders')) as {
         readonly as: string;
         readonly folders: readonly FolderInfo[];
       };
       this.canEdit = role === 'operator';
       this.all = folders.map((info, index) => new Folder(info, index));
-      for (const folder of this.all) void folder.refresh();
     } catch (error) {
       this.errorMessage = (error as Error).message;
     }
-  }
-
-  close(): void {
-    for (const folder of this.all) folder.close();
   }
 }

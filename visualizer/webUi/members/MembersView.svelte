@@ -1,6 +1,5 @@
 <script lang="ts">
 /** Lists the cluster members. With an admin bundle, the user can also edit the membership. */
-import { untrack } from 'svelte';
 import { toHex } from '../../../protocol/bytes.ts';
 import { macWithColons, readMac } from '../../../protocol/mac.ts';
 import { parseMultiaddr } from '../../../protocol/membership/multiaddr.ts';
@@ -8,6 +7,7 @@ import type { Member } from '../../../protocol/membership/types.ts';
 import type { BrowserBus } from '../bus.ts';
 import { uiErrorText } from '../commands/outcome.ts';
 import FileButton from '../FileButton.svelte';
+import { showModal } from '../showModal.ts';
 import { durationSummary } from '../text.ts';
 import DraftPanel from './DraftPanel.svelte';
 import {
@@ -34,20 +34,11 @@ const { bus, clusterIdentity, jetStreamNodes, administrator, onadministrator }: 
  */
 const warnBeforeMs = 30 * 86_400_000;
 
-let watcher = $state.raw<MembershipWatcher>();
+const watcher = $derived(new MembershipWatcher(bus, clusterIdentity));
+$effect(() => watcher.follow());
 const edits = $derived(draft.edits[clusterIdentity.systemKey] ?? []);
 
-$effect(() => {
-  const newWatcher = new MembershipWatcher(
-    bus,
-    clusterIdentity,
-    untrack(() => watcher?.membership),
-  );
-  watcher = newWatcher;
-  return () => newWatcher.close();
-});
-
-const membership = $derived(watcher?.membership);
+const membership = $derived(watcher.membership);
 const expiresAtMs = $derived(
   administrator?.expiresAtMs ??
     (membership === undefined ? undefined : Number(membership.snapshot.adminProof.validToNs / 1_000_000n)),
@@ -103,7 +94,7 @@ const onsubmit = (event: SubmitEvent): void => {
 </script>
 
 <div class="view">
-  {#if watcher !== undefined && watcher.errorMessage !== ''}
+  {#if watcher.errorMessage !== ''}
     <p class="bad" role="alert">{watcher.errorMessage}</p>
   {/if}
   {#if membership !== undefined}
@@ -140,7 +131,7 @@ const onsubmit = (event: SubmitEvent): void => {
           with the system key.
         </p>
       {/if}
-      {#if watcher !== undefined && watcher.step.type !== 'done' && watcher.step.type !== 'moveData'}
+      {#if watcher.step.type !== 'done' && watcher.step.type !== 'moveData'}
         <p class="warn" role="status">
           The last change is not complete: {watcher.step.reason}.
           {#if watcher.step.type === 'recoverLedger' || watcher.step.type === 'rotateRouteSecret'}
@@ -169,9 +160,7 @@ const onsubmit = (event: SubmitEvent): void => {
         {administrator}
         {clusterIdentity}
         {jetStreamNodes}
-        onpublished={(next) => {
-          if (watcher !== undefined) watcher.membership = next;
-        }}
+        onpublished={(next) => (watcher.membership = next)}
       />
     {/if}
     <!-- svelte-ignore a11y_no_noninteractive_tabindex (a scrolled area must be reachable by keyboard) -->
@@ -196,7 +185,7 @@ const onsubmit = (event: SubmitEvent): void => {
         <tbody>
           {#each membership.snapshot.members as member (member.name)}
             {@const memberName = member.name}
-            {@const status = watcher?.statuses?.get(memberName)}
+            {@const status = watcher.statuses?.get(memberName)}
             {@const stagedEdit = edits.find((pendingEdit) => pendingEdit.name === memberName)}
             <tr data-member={memberName}>
               <th scope="row">
@@ -209,7 +198,7 @@ const onsubmit = (event: SubmitEvent): void => {
               <td>{member.role}</td>
               <td class="number wide">{member.rank ?? '–'}</td>
               <td class={tones[status?.state ?? ''] ?? 'dim'} title={status?.reason}>
-                {status?.state ?? (watcher?.statuses === undefined ? '…' : 'unreachable')}
+                {status?.state ?? (watcher.statuses === undefined ? '…' : 'unreachable')}
               </td>
               <td class="number">{status === undefined ? '–' : `${status.online} of ${status.members}`}</td>
               <td class="number wide">{status?.snapshot?.seq ?? '–'}</td>
@@ -255,18 +244,13 @@ const onsubmit = (event: SubmitEvent): void => {
         </tbody>
       </table>
     </section>
-  {:else if watcher?.errorMessage === ''}
+  {:else if watcher.errorMessage === ''}
     <p class="dim">Loading the members…</p>
   {/if}
 </div>
 
 {#if form !== undefined}
-  <dialog
-    class="panel"
-    aria-labelledby="form-title"
-    {@attach (dialog: HTMLDialogElement) => dialog.showModal()}
-    onclose={() => (form = undefined)}
-  >
+  <dialog class="panel" aria-labelledby="form-title" {@attach showModal} onclose={() => (form = undefined)}>
     <form {onsubmit}>
       {#if form === 'bundle'}
         <h2 id="form-title">Sign as administrator</h2>

@@ -29,7 +29,7 @@ import { nkeySigner } from '../../../protocol/nkeys.ts';
 import type { VerbReply } from '../../../protocol/verbs.ts';
 import type { BrowserBus } from '../bus.ts';
 import { Command } from '../commands/command.svelte.ts';
-import { uiErrorText } from '../commands/outcome.ts';
+import { poll } from '../poll.ts';
 
 /** The cluster identity that every membership must match. */
 export interface ClusterIdentity {
@@ -53,15 +53,19 @@ export class MembershipWatcher {
   errorMessage = $state('');
   readonly #bus: BrowserBus;
   readonly #expectedIdentity: ClusterIdentity;
-  #timer: ReturnType<typeof setTimeout> | undefined;
-  #isClosed = false;
 
-  /** @param previousMembership the membership read by a previous connection */
-  constructor(bus: BrowserBus, clusterIdentity: ClusterIdentity, previousMembership: VerifiedMembership | undefined) {
-    this.membership = previousMembership;
+  constructor(bus: BrowserBus, clusterIdentity: ClusterIdentity) {
     this.#bus = bus;
     this.#expectedIdentity = clusterIdentity;
-    void this.#poll();
+  }
+
+  /** Starts polling. Returns a function that stops it. */
+  follow(): () => void {
+    return poll(
+      () => pollIntervalMs + pollIntervalMsPerMember * (this.membership?.snapshot.members.length ?? 0),
+      () => this.#refresh(),
+      (message) => (this.errorMessage = message),
+    );
   }
 
   /** @throws IsochronError if no node has a valid membership */
@@ -73,11 +77,6 @@ export class MembershipWatcher {
     // A membership that this tab published during the request is newer still.
     if (this.membership === undefined || this.membership === current) this.membership = newest;
     return newest;
-  }
-
-  close(): void {
-    this.#isClosed = true;
-    clearTimeout(this.#timer);
   }
 
   /** A device reports a validator's count, so one that is online is queried only until it has this membership. */
@@ -104,23 +103,15 @@ export class MembershipWatcher {
     return new Map([...replies, ...(await Promise.all(deviceReplies))].flat());
   }
 
-  async #poll(): Promise<void> {
-    try {
-      const { snapshot } = this.membership ?? (await this.read());
-      const statuses = await this.#fetchStatuses(snapshot);
-      this.statuses = statuses;
-      const hash = toHex(snapshot.hash);
-      if (statuses.size === 0 || [...statuses.values()].some((status) => status.snapshot?.hash !== hash))
-        await this.read();
-      // The table already shows the validators that do not respond.
-      this.step = nextMembershipStep([], await fetchChecks(this.#bus, snapshot));
-      this.errorMessage = '';
-    } catch (error) {
-      this.errorMessage = uiErrorText(error);
-    }
-    const members = this.membership?.snapshot.members.length ?? 0;
-    if (!this.#isClosed)
-      this.#timer = setTimeout(() => this.#poll(), pollIntervalMs + pollIntervalMsPerMember * members);
+  async #refresh(): Promise<void> {
+    const { snapshot } = this.membership ?? (await this.read());
+    const statuses = await this.#fetchStatuses(snapshot);
+    this.statuses = statuses;
+    const hash = toHex(snapshot.hash);
+    if (statuses.size === 0 || [...statuses.values()].some((status) => status.snapshot?.hash !== hash))
+      await this.read();
+    // The table already shows the validators that do not respond.
+    this.step = nextMembershipStep([], await fetchChecks(this.#bus, snapshot));
   }
 }
 

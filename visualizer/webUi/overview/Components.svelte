@@ -3,6 +3,7 @@
 import { type ClusterView, leaderOf } from '../../../cluster/status/view.ts';
 import type { ComponentHealth, ComponentName, ComponentStatus } from '../../../protocol/health.ts';
 import type { BrowserBus } from '../bus.ts';
+import { poll } from '../poll.ts';
 import type { Router } from '../router.svelte.ts';
 import { countText } from '../text.ts';
 import { fetchServiceStats, findDeliveryNode, type ServiceStats } from './serviceStats.ts';
@@ -32,17 +33,10 @@ $effect(() => {
   stats = {};
   if (leader === undefined) return;
   const request = { bus, leader, isOperator: bus.role === 'operator', deliveryNode };
-  let isClosed = false;
-  const refresh = async (): Promise<void> => {
+  return poll(refreshMs, async (signal) => {
     const next = await fetchServiceStats(request);
-    if (!isClosed) stats = next;
-  };
-  void refresh();
-  const timer = setInterval(() => !document.hidden && void refresh(), refreshMs);
-  return () => {
-    isClosed = true;
-    clearInterval(timer);
-  };
+    if (!signal.aborted) stats = next;
+  });
 });
 
 const tones: Readonly<Record<ComponentStatus, string>> = { ok: 'good', unknown: 'dim', warning: 'warn', failed: 'bad' };

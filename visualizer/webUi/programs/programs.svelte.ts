@@ -3,8 +3,10 @@
  * application, a run is one execution of it, and an envelope is one inspection message of an actor. The data is held in
  * plain maps, so readers subscribe to changes by reading a reactive counter (`void this.#changeCount`).
  */
+
 import type { ProgramEnvelope, ProgramUpdate, ProgramView } from '../../../protocol/programs/reports.ts';
 import { flattenStates, readStatechart } from '../../chart/statechart.ts';
+import { callServer } from '../callServer.ts';
 import { ConnectionMonitor } from '../connectionMonitor.svelte.ts';
 import type {
   ActorDataSource,
@@ -96,7 +98,7 @@ export class Programs implements ActorDataSource {
       this.connection.markLost();
       if (stream.readyState !== EventSource.CLOSED) return;
       // EventSource does not expose the error response, so an ordinary request fetches it.
-      request('programs/preview', {}).catch(({ message }: Error) => {
+      callServer('programs/preview', {}).catch(({ message }: Error) => {
         this.accessError = message;
       });
     });
@@ -118,7 +120,7 @@ export class Programs implements ActorDataSource {
     await this.#firstMessage;
     if (!this.#actors.has(id)) throw new Error(`${id} was not found; it may have exited`);
     if (this.#runs.get(runIdOf(id))?.isConnected === true) this.#openedActorPaths.set(id, this.#pathOf(id));
-    const { steps } = (await request(`programs/steps?actor=${encodeURIComponent(id)}`)) as {
+    const { steps } = (await callServer(`programs/steps?actor=${encodeURIComponent(id)}`)) as {
       steps: InspectionEnvelope[];
     };
     const { name = id, definition: key, snapshot } = this.#actors.get(id) ?? {};
@@ -150,11 +152,11 @@ export class Programs implements ActorDataSource {
   }
 
   async send(actor: string, event: ActorEvent): Promise<undefined> {
-    await request('programs/events', { actor, event });
+    await callServer('programs/events', { actor, event });
   }
 
   async preview(actor: string, event: ActorEvent): Promise<EventPreview> {
-    return (await request('programs/preview', { actor, event })) as EventPreview;
+    return (await callServer('programs/preview', { actor, event })) as EventPreview;
   }
 
   livenessOf(id: string): ActorLiveness {
@@ -287,15 +289,6 @@ export class Programs implements ActorDataSource {
     }, updateIntervalMs);
   }
 }
-
-/** Sends a GET request, or a POST request if there is a body. @throws Error with the server's message */
-const request = async (path: string, body?: object): Promise<unknown> => {
-  const headers = { 'Content-Type': 'application/json' };
-  const response = await fetch(path, body && { method: 'POST', headers, body: JSON.stringify(body) });
-  const reply: unknown = await response.json();
-  if (response.ok) return reply;
-  throw new Error((reply as { readonly error: { readonly message: string } }).error.message);
-};
 
 /** Lists the events that the user can send to a machine. An actor without a statechart has none. */
 const sendableEvents = (definition: unknown, isSimulated: boolean): readonly string[] => {

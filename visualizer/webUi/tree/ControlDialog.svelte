@@ -5,6 +5,7 @@ import type { BrowserBus } from '../bus.ts';
 import { Command } from '../commands/command.svelte.ts';
 import OutcomeText from '../commands/OutcomeText.svelte';
 import { uiErrorText } from '../commands/outcome.ts';
+import { showModal } from '../showModal.ts';
 import type { ActorRow } from './rows.ts';
 
 interface Props {
@@ -42,12 +43,7 @@ const sendCommand = (name: 'start' | 'restart' | 'stop' | 'kill'): Promise<unkno
 const isSent = $derived(command.outcome !== undefined && command.outcome.kind !== 'failed');
 </script>
 
-<dialog
-  class="panel"
-  aria-labelledby="control-title"
-  {@attach (dialog: HTMLDialogElement) => dialog.showModal()}
-  {onclose}
->
+<dialog class="panel" aria-labelledby="control-title" {@attach showModal} {onclose}>
   <h2 id="control-title">{actor.id} <span class="tag">{current.status}</span></h2>
   {#await explanation then { text }}
     <p>{isDown(actor) ? '' : 'If it crashes: '}{text}</p>

@@ -8,6 +8,7 @@ import { KeyedActorClient } from '../keys/keys.ts';
 import type { ClusterWatch } from '../overview/clusterWatch.svelte.ts';
 import WarningList from '../overview/WarningList.svelte';
 import { actorWarnings, type Warning } from '../overview/warnings.ts';
+import { poll } from '../poll.ts';
 import type { Router } from '../router.svelte.ts';
 import StackTrace from '../StackTrace.svelte';
 import { countText, timeOfDay } from '../text.ts';
@@ -35,7 +36,7 @@ const warnings = $derived(isCluster ? [] : [...deadLetterWarnings, ...actorWarni
 const keyedActorIds = $derived(rows.flatMap(({ id, hasKeys }) => (hasKeys ? [id] : [])).join('\n'));
 $effect(() => {
   const ids = keyedActorIds.split('\n').filter(Boolean);
-  const refresh = async (): Promise<void> => {
+  return poll(deadLetterPollMs, async () => {
     const totals = await Promise.all(
       // The table already shows an unreachable actor, so a failed request adds no warning.
       ids.map((id) => new KeyedActorClient(bus, id).letters(1).catch(() => ({ total: 0 }))),
@@ -44,10 +45,7 @@ $effect(() => {
       const total = totals[index]?.total ?? 0;
       return total === 0 ? [] : [{ id, name: id, text: `has ${countText(total, 'dead letter')}`, isFailure: true }];
     });
-  };
-  void refresh();
-  const timer = setInterval(() => !document.hidden && void refresh(), deadLetterPollMs);
-  return () => clearInterval(timer);
+  });
 });
 
 // ── Stop, start, restart, kill ──────────────────────────────────────────────
@@ -83,12 +81,7 @@ const loadDeadLetters = async (): Promise<void> => {
     .sort((a, b) => b.atMs - a.atMs)
     .slice(0, deadLettersMax);
 };
-$effect(() => {
-  if (!isOpen) return;
-  void loadDeadLetters();
-  const timer = setInterval(() => void loadDeadLetters(), refreshMs);
-  return () => clearInterval(timer);
-});
+$effect(() => (isOpen ? poll(refreshMs, loadDeadLetters) : undefined));
 </script>
 
 <div class="view">

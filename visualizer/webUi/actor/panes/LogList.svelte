@@ -1,6 +1,7 @@
 <script lang="ts">
 /** Shows the log of an actor or its node, and scrolls to the time of the selected step. */
 import type { LogLine } from '../../../../cluster/status/view.ts';
+import { poll } from '../../poll.ts';
 import type { ActorDataSource } from '../../source.ts';
 import { eventFieldsText, preciseTimeText } from '../../text.ts';
 import Rows from '../Rows.svelte';
@@ -50,26 +51,18 @@ $effect(() => {
   const logSourceId = showsWholeNode ? node : id;
   lines = undefined;
   let loadedLines: readonly Line[] = [];
-  let timer: ReturnType<typeof setTimeout> | undefined;
-  let isClosed = false;
-  const poll = async (): Promise<void> => {
+  return poll(refreshMs, async (signal) => {
     // The last millisecond is read again, because more lines may have been written in it.
     const sinceMs = loadedLines.at(-1)?.timeMs ?? 0;
     const newLines = (await source.logs?.(logSourceId, sinceMs)) ?? [];
-    if (isClosed) return;
+    if (signal.aborted) return;
     const earlierLines = loadedLines.filter(({ timeMs }) => timeMs < sinceMs);
     const nextNumber = (earlierLines.at(-1)?.number ?? 0) + 1;
     const allLines = [...earlierLines, ...newLines.map((line, index) => parseLine(line, nextNumber + index))];
     // Old lines are not dropped while the user is scrolled up.
     loadedLines = isScrolledUp ? allLines : allLines.slice(-linesMax);
     lines = loadedLines;
-    timer = setTimeout(poll, refreshMs);
-  };
-  void poll();
-  return () => {
-    isClosed = true;
-    clearTimeout(timer);
-  };
+  });
 });
 </script>
 
