@@ -5,14 +5,8 @@ import { join } from 'node:path';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { readBackup, writeActorBackup } from '../../../runtime/durable/admin/backup.ts';
-import {
-  decodeRecord,
-  encodeRecord,
-  idPartOf,
-  keyLengthMax,
-  resolveIdPart,
-  tokenOf,
-} from '../../../runtime/durable/record.ts';
+import { keyLengthMax } from '../../../runtime/durable/keyEscaping.ts';
+import { decodeRecord, encodeRecord, idPartOf, resolveIdPart, tokenOf } from '../../../runtime/durable/record.ts';
 import { decodeEntry, encodeEntry } from '../../../storage/commitLog/logEntry.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
