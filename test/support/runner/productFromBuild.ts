@@ -11,9 +11,12 @@ const root = join(import.meta.dirname, '../../..');
 const dist = join(root, 'dist/');
 const isTest = (path: string): boolean => /(^|\/)test\//.test(relative(root, path));
 
-/** Vitest can mock a module, or spy on its exports (`// @spies-on-modules`), only in code that it loads itself. */
-const replacesModules = (path: string): boolean =>
-  /^(?:vi\.mock\(|\/\/ @spies-on-modules)/m.test(readFileSync(path, 'utf8'));
+/**
+ * Vitest can mock a module, or spy on its exports (`// @spies-on-modules`), only in code that it loads itself. A test that
+ * passes errors to a web UI module (`// @imports-sources`) needs the same classes as that module.
+ */
+const needsSources = (path: string): boolean =>
+  /^(?:vi\.mock\(|\/\/ @spies-on-modules|\/\/ @imports-sources)/m.test(readFileSync(path, 'utf8'));
 
 const resolveBuiltFile = (id: string, importer: string): string | undefined => {
   // Tests pass connections and errors to the product, so they use the copy of nats.js that is compiled into it.
@@ -31,6 +34,6 @@ export const productFromBuild = (): Plugin => ({
     if (importer === undefined || !isTest(importer)) return undefined;
     const built = resolveBuiltFile(id, importer);
     // The web UI is built only as a bundle, so its modules are loaded from source.
-    return built !== undefined && existsSync(built) && !replacesModules(importer) ? built : undefined;
+    return built !== undefined && existsSync(built) && !needsSources(importer) ? built : undefined;
   },
 });

@@ -1,4 +1,5 @@
 /** The functions behind the web UI's commands. */
+// @imports-sources
 import { expect, test } from 'vitest';
 import { assign, createActor, createMachine, forwardTo, fromCallback } from 'xstate';
 import { AskTimeoutError, BusUnavailableError, NoRespondersError } from '../../../bus/errors.ts';

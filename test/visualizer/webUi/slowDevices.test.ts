@@ -1,4 +1,5 @@
 /** Tests the pacing of requests to a remote device, over a link in virtual time. */
+// @imports-sources
 import { expect, test } from 'vitest';
 import type { AskOptions } from '../../../bus/bus.ts';
 import { AskTimeoutError } from '../../../bus/errors.ts';
