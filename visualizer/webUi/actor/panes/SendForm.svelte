@@ -53,10 +53,10 @@ const isSendable = $derived(actorInfo.operable.includes(type));
 /** A new object for each event type, so that selecting another type always resets the payload. */
 const example = $derived.by(() => {
   const selectedType = type;
-  return { text: untrack(() => examplePayloadOf(selectedType, steps)) };
+  return untrack(() => examplePayloadOf(selectedType, steps));
 });
 let payloadText = $derived(example.text);
-const draft = $derived(parseEventDraft(type, payloadText, example.text));
+const draft = $derived(parseEventDraft(type, payloadText, example.text, example.types));
 const possibleOutcomes = $derived(describePossibleOutcomes(type, transitions));
 const previewRequest = new Preview<EventDraft, EventPreview | undefined>(() => draft);
 const preview = $derived(previewRequest.state.shown?.result);

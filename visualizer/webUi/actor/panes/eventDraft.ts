@@ -9,17 +9,24 @@ import type { Step } from '../timeline/history.ts';
 
 export type EventDraft = { readonly event: ActorEvent } | { readonly errorMessage: string };
 
-const matchingPaths = (data: object, pattern: RegExp, prefix = ''): readonly string[] =>
-  Object.entries(data).flatMap(([name, value]) => {
-    if (pattern.test(name) || (typeof value === 'string' && pattern.test(value))) return prefix + name;
-    return typeof value === 'object' && value !== null ? matchingPaths(value, pattern, `${prefix}${name}.`) : [];
-  });
+type Part = readonly [path: string, value: unknown];
+
+const partsOf = (data: unknown, prefix = ''): readonly Part[] =>
+  Object.entries(typeof data === 'object' && data !== null ? data : {}).flatMap(([name, value]): Part[] => [
+    [prefix + name, value],
+    ...partsOf(value, `${prefix}${name}.`),
+  ]);
+
+/** Omits array indexes, so that an item is still recognised after it has moved. */
+const identityOf = ([path, value]: Part): string => JSON.stringify([path.replaceAll(/\.\d+/g, '.'), value]);
 
 /**
- * Refuses the marks that `toBoundedPlainData` leaves in place of secrets, truncated parts and getters that threw.
+ * Refuses the marks that `toBoundedPlainData` leaves in place of secrets, truncated parts and getters that threw, and
+ * any value that it has converted, such as a `Date`, unless the user has changed it.
  * @param example the text with which the form was filled. If it has no ellipsis, an ellipsis is the user's own text.
+ * @param types the original types of the example's converted values, as in a snapshot
  */
-export const parseEventDraft = (type: string, fields: string, example = ''): EventDraft => {
+export const parseEventDraft = (type: string, fields: string, example = '{}', types: object = {}): EventDraft => {
   if (fields.trim() === '') return { event: { type } };
   let value: unknown;
   try {
@@ -36,9 +43,19 @@ export const parseEventDraft = (type: string, fields: string, example = ''): Eve
   if (payloadType !== undefined && payloadType !== type)
     return { errorMessage: 'Remove "type" from the payload, and select the event type above.' };
   const marks = example.includes('…') ? /\[redacted\]|^\(unreadable\)$|…$/ : /\[redacted\]|^\(unreadable\)$/;
-  const paths = matchingPaths(value, marks);
-  if (paths.length === 0) return { event: { ...value, type } };
-  return { errorMessage: `Enter the real value of ${paths.join(', ')}. The value shown is redacted or truncated.` };
+  const pathsWhere = (isMatch: (part: Part) => boolean): string =>
+    partsOf(value)
+      .flatMap((part) => (isMatch(part) ? part[0] : []))
+      .join(', ');
+  const marked = pathsWhere((part) => part.some((text) => typeof text === 'string' && marks.test(text)));
+  if (marked !== '')
+    return { errorMessage: `Enter the real value of ${marked}. The value shown is redacted or truncated.` };
+  const converted = partsOf(JSON.parse(example))
+    .filter(([path]) => `event.${path}` in types)
+    .map(identityOf);
+  const unchanged = pathsWhere((part) => converted.includes(identityOf(part)));
+  if (unchanged === '') return { event: { ...value, type } };
+  return { errorMessage: `Change or remove ${unchanged}. The recorded value has a type that JSON cannot represent.` };
 };
 
 /** Default payloads for the results of invoked actors, which the user supplies in a simulation. */
@@ -56,11 +73,10 @@ export const buildQuickEvent = (type: string): ActorEvent => ({
 });
 
 /** Returns the most recent payload of this event type, as a starting point for the form. */
-export const examplePayloadOf = (type: string, steps: readonly Step[]): string => {
-  const lastEvent = steps.findLast(({ event }) => event?.type === type)?.event;
-  const { type: _, ...fields } = lastEvent ?? buildQuickEvent(type);
-  if (Object.keys(fields).length === 0) return '{}';
-  return JSON.stringify(fields, null, 2);
+export const examplePayloadOf = (type: string, steps: readonly Step[]) => {
+  const lastStep = steps.findLast(({ event }) => event?.type === type);
+  const { type: _, ...fields } = lastStep?.event ?? buildQuickEvent(type);
+  return { text: JSON.stringify(fields, null, 2), types: lastStep?.snapshot.types };
 };
 
 export interface EventChoice {

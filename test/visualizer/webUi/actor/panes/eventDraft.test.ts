@@ -9,3 +9,8 @@ test('an event payload is validated as it is typed', () => {
   });
   expect(parseEventDraft('ask', '{"n"')).toMatchObject({ errorMessage: expect.stringContaining('Invalid JSON') });
 });
+
+test('a converted value is refused even after it has moved within its array', () => {
+  const draft = parseEventDraft('set', '{"ids": ["2"]}', '{"ids": ["1", "2"]}', { 'event.ids.1': 'bigint' });
+  expect(draft).toEqual({ errorMessage: expect.stringContaining('Change or remove ids.0.') });
+});
