@@ -48,14 +48,14 @@ export interface StepOutcome {
 
 export const stepOutcomeOf = (chart: Statechart | undefined, before: Step | undefined, step: Step): StepOutcome => {
   const { event, refusal, snapshot, taken } = step;
-  if (snapshot.status === 'error' && before?.snapshot.status !== 'error')
-    return { kind: 'failed', text: errorSummary(snapshot.error) };
+  if (snapshot.status === 'error') return { kind: 'failed', text: errorSummary(snapshot.error) };
   if (refusal !== undefined) return { kind: 'refused', text: `would crash: ${refusal}` };
   if (chart === undefined || event === undefined || taken === undefined) return { kind: 'handled', text: '' };
   if (taken.length > 0) return { kind: 'handled', text: guardLabels(chart, taken).join(' ') };
   // XState sends its internal events even to machines that do not need them, so they are never flagged as unhandled.
   if (event.type.startsWith('xstate.')) return { kind: 'handled', text: '' };
-  if (before !== undefined && before.snapshot.status !== 'active')
+  // An actor can be active after a failed step, because it is restarted or keeps its stored state.
+  if (before !== undefined && before.snapshot.status !== 'active' && snapshot.status !== 'active')
     return { kind: 'ignored', text: 'not handled: the actor had already exited' };
   const guards = availableTransitions(chart, before?.snapshot.value)
     .filter((transition) => matchesEvent(transition.event, event.type))

@@ -146,3 +146,16 @@ test('an event without a sender is not attributed to an invocation whose id is u
   const messages = buildSequenceMessages('watcher', watcher, stepsOf(step('ping', 'idle')));
   expect(messages.map(({ from }) => from)).toEqual([unknownSender]);
 });
+
+test('an actor has exited after a final state, but not after a failed event that it survived', () => {
+  const stepWith = (status: string) =>
+    step('nope', 'idle', {}, { taken: [], snapshot: { ...snapshotOf('idle', {}), status, error: 'boom' } });
+  const steps = stepsOf(...['error', 'error', 'active', 'done', 'done'].map(stepWith));
+  expect(steps.map((current, i) => stepOutcomeOf(chart, steps[i - 1], current).text)).toEqual([
+    'boom',
+    'boom',
+    'not handled',
+    'not handled',
+    'not handled: the actor had already exited',
+  ]);
+});
