@@ -16,6 +16,8 @@ export interface UnresolvedLetter extends Omit<DeadLetter, 'incarnation'> {
 
 interface StoredLetters {
   readonly letters: readonly UnresolvedLetter[];
+  /** Also counts the letters that the limit leaves out. */
+  readonly total: number;
   /** Says what the list omits. */
   readonly notes: readonly string[];
 }
@@ -53,7 +55,9 @@ export const gatherStoredLetters = async (
   const identityOf = ({ to, node, key, number, atMs }: UnresolvedLetter) =>
     [to.slice(node.length), key, number, atMs].join();
   const byIdentity = new Map(pages.flatMap(({ letters }) => letters.map((letter) => [identityOf(letter), letter])));
-  return { letters: [...byIdentity.values()], notes: pages.flatMap(({ notes }) => notes) };
+  const totals = new Map(pages.map(({ letters: [oldest], total }) => [oldest && identityOf(oldest), total]));
+  const total = [...totals.values()].reduce((sum, count) => sum + count, 0);
+  return { letters: [...byIdentity.values()], total, notes: pages.flatMap(({ notes }) => notes) };
 };
 
 const readLetters = async (bus: Requester, { id, hasKeys }: TreeNode, limit: number): Promise<StoredLetters> => {
@@ -63,9 +67,10 @@ const readLetters = async (bus: Requester, { id, hasKeys }: TreeNode, limit: num
     const note = `${id}: showing the oldest ${letters.length} of ${total} stored dead letters`;
     return {
       letters: letters.map(({ key, ...letter }) => ({ node, to: id, ...(hasKeys && { key }), ...letter })),
+      total,
       notes: letters.length < total ? [note] : [],
     };
   } catch (error) {
-    return { letters: [], notes: [`${id}: its stored dead letters could not be read: ${errorText(error)}`] };
+    return { letters: [], total: 0, notes: [`${id}: its stored dead letters could not be read: ${errorText(error)}`] };
   }
 };

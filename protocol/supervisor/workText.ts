@@ -7,11 +7,6 @@ export const unfinishedJobStates: readonly string[] = ['running', 'retrying', 'w
 
 const viewerTimeZone = (): string => new Intl.DateTimeFormat().resolvedOptions().timeZone;
 
-const jobStateNotes: Readonly<Record<string, string>> = {
-  waiting: 'needs a free worker',
-  working: 'its process did not say whether it is waiting or running',
-};
-
 /** Returns the phrases that follow an item's name and state, without its error. */
 export const workDetails = (item: WorkItem, timeText: (atMs: number) => string): readonly string[] => {
   const { kind, state, dueMs, startedMs, failedAttempts, pattern, timeZone, lastRunMs, value } = item;
@@ -23,7 +18,7 @@ export const workDetails = (item: WorkItem, timeText: (atMs: number) => string):
       ...(timeZone === viewerTimeZone() ? [] : [`times are shown in ${viewerTimeZone()}`]),
     ];
   return [
-    kind === 'job' && jobStateNotes[state],
+    kind === 'job' && state === 'working' && 'its process did not say whether it is waiting or running',
     value !== undefined && `in the state ${stateText(value)}`,
     startedMs !== undefined && `started ${timeText(startedMs)}`,
     dueMs !== undefined && `${state === 'retrying' ? 'next attempt' : 'due'} ${timeText(dueMs)}`,

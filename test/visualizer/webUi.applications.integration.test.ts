@@ -83,6 +83,7 @@ it('shows the error and the Retry button of a dead letter with a long key and ev
   }
   await expectAccessible(page, 'dead letters');
   await page.getByRole('button', { name: /^Retry/ }).click();
+  await page.getByRole('dialog').getByRole('button', { name: 'Retry' }).click();
   await page.getByText('failed again').waitFor();
   await Promise.all([page.close(), system.stop()]);
 });

@@ -78,6 +78,17 @@ describe('the Send form', () => {
     await page.close();
   });
 
+  it('does not send a recorded Date, Set, Map or bigint back as another type', async () => {
+    const page = await openForm('typed', { at: new Date(5), tags: new Set(['a']), rates: new Map(), total: 5n });
+    await page.getByText(/Change or remove (\b(at|tags|rates|total)[,.] ){4}/).waitFor();
+    expect(await sendButton(page).isDisabled()).toBe(true);
+    await page.getByLabel('Payload').fill('{"total": 6}');
+    await sendButton(page).click();
+    await page.getByText('read was sent').waitFor();
+    expect((await storedEvents('typed')).slice(1)).toEqual([{ total: 6 }]);
+    await page.close();
+  });
+
   it('sends one event for a double click, even if the reply arrives between the clicks', async () => {
     const page = await openForm('double', { kWh: 1 });
     await page.getByLabel('Payload').fill('{"kWh": 10}');
@@ -170,6 +181,9 @@ describe('a cluster', () => {
     await button(page, 'Sign and publish').click();
     await page.getByRole('dialog').getByText('The keys of device-1 will never be accepted again').waitFor();
     await page.keyboard.press('Escape');
+    await button(page, 'Stop editing').click();
+    await page.getByRole('dialog').getByText('This discards 1 staged change.').waitFor();
+    await button(page, 'Go back').click();
     await button(page, 'Undo all').click();
     await button(page, 'Revoke device-1').click();
     await page.getByRole('link', { name: 'Actors' }).click();
@@ -189,7 +203,7 @@ describe('a cluster', () => {
     await button(page, 'Sign and publish').click();
     await page.getByRole('dialog').getByText('The keys of device-1 will never be accepted again').waitFor();
     await expectAccessible(page, 'confirmation');
-    await button(page, 'Cancel').click();
+    await button(page, 'Go back').click();
     expect(storedNames()).toContain('device-1');
     await button(page, 'Sign and publish').click();
     await button(page, 'Revoke').click();

@@ -145,6 +145,11 @@ it('pages and searches dead letters, and retries exactly the matching ones', asy
   const fail = (key: string, via: string) => system.actor(invoice, key).request({ type: 'note', via });
   await Promise.all(numbered('north', 101).map((key) => fail(key, 'north')));
   await Promise.all([fail('south-1', 'south'), fail('south-2', 'south'), fail('south-3', 'west')]);
+  const overview = await visit(browser, `${address}&view=actors`);
+  await overview.getByText('undelivered or failed events').click();
+  await overview.getByText('54 dead letters not shown').waitFor();
+  await overview.close();
+
   const page = await open('invoice');
   const letters = page.getByRole('region', { name: 'Dead letters' });
   await letters.getByText('104 dead letters').waitFor();
@@ -178,13 +183,14 @@ it('finds abandoned work, reports a task that fails again, and asks before it di
   await page.getByText('1 matching dead letter').waitFor();
 
   await button(page, /^Retry .* for task$/).click();
+  await answer(page, 'Retry');
   const result = await page.getByText('its task failed again').innerText();
   const number = (await system.deadLettersOf(refund).list({ key: 'task' })).letters[0]?.number;
   expect(result).toContain(`is now dead letter ${number}: the gateway bank is down`);
   await page.getByText(`#${number},`).waitFor();
   await button(page, /^Discard/).click();
   await page.getByText(/for task is lost permanently, and its task or timer cannot be retried/).waitFor();
-  await answer(page, 'Cancel');
+  await answer(page, 'Go back');
   expect(await storedKeys()).toEqual(['event', 'task']);
   await button(page, /^Discard .* for task$/).click();
   await answer(page, 'Discard');
@@ -226,6 +232,11 @@ it('suggests a job for an empty pool, and names the state of a finished job once
   finishFax();
   await header.getByText('done').first().waitFor();
   expect(await header.getByText('done').count()).toBe(1);
+
+  // The live state, which repeats the stored one, arrives before the reply to a later request.
+  await page.reload();
+  await page.getByText('job offer done').waitFor();
+  expect(await page.locator('[data-step]').count()).toBe(1);
 });
 
 it('filters by lane, and pauses, resends, cancels and resumes only that lane', async () => {
@@ -251,14 +262,25 @@ it('filters by lane, and pauses, resends, cancels and resumes only that lane', a
   await Promise.all(['one', 'two'].map((id) => acme.submit('hooks', { id })));
   await status.getByText('2 waiting, 0 running').waitFor();
   expect(await acme.status()).toMatchObject({ isPaused: true, waiting: 2 });
+  await expectKeys(page, ['broken', 'one', 'two']);
+  expect(await page.getByText('free worker').count()).toBe(0);
 
   await button(page, 'Cancel all').click();
-  await page.getByRole('dialog').getByText('2 waiting, 0 running').waitFor();
-  await answer(page, 'Cancel');
+  await page
+    .getByRole('dialog')
+    .getByText(/Every unfinished job.*jobs that arrive/)
+    .waitFor();
+  await answer(page, 'Go back');
   expect(await acme.status()).toMatchObject({ waiting: 2 });
   await button(page, 'Cancel all').click();
+  // Without the polling timer, only the command can reload the list.
+  await page.evaluate(`{
+    const original = setTimeout;
+    window.setTimeout = (run, ms) => original(run, ms === 3000 ? 3_600_000 : ms);
+  }`);
   await answer(page, 'Cancel all jobs');
   await status.getByText('Cancelled 2 jobs.').waitFor();
+  await expect.poll(() => page.getByRole('cell', { name: 'cancelled', exact: true }).count()).toBe(2);
   await Promise.all(['one', 'two'].map((id) => expectState(acme, id, 'cancelled')));
 
   await button(page, 'Retry all').click();
@@ -267,10 +289,16 @@ it('filters by lane, and pauses, resends, cancels and resumes only that lane', a
   await page.getByText(/#\d+ for broken in acme: /).waitFor();
   expect(await storedLanes()).toEqual(['acme-2']);
   await status.getByText('1 waiting, 0 running').waitFor();
+  await page.getByRole('cell', { name: 'waiting', exact: true }).waitFor();
   await expectAccessible(page, 'lane');
   await button(page, 'Resume').click();
   await expectState(acme, 'broken', 'done');
   expect(await other.status()).toMatchObject({ isPaused: true, waiting: 1 });
+
+  await page.getByRole('searchbox', { name: 'Lane' }).fill('a~b');
+  await page.getByText('The dead letters could not be read').waitFor();
+  await expectKeys(page, []);
+  expect(await page.getByText(/^\d+ (jobs?|matching dead letters?)$/).count()).toBe(0);
 
   await page.getByRole('searchbox', { name: 'Lane' }).fill('acme-2');
   await expectKeys(page, ['broken', 'held']);

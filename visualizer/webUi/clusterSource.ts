@@ -11,6 +11,7 @@ import type {
   ActorEvent,
   ActorInfo,
   ActorLiveness,
+  ActorSnapshot,
   EventPreview,
   InspectionEnvelope,
 } from './source.ts';
@@ -36,14 +37,9 @@ const withoutNumbers = (steps: HistoryReply['steps']): readonly InspectionEnvelo
   steps.map(({ number, ...step }, index) => ({ ...step, dropped: number - (steps[index - 1]?.number ?? 0) - 1 }));
 
 /** Appends a keyed actor's current state to its stored history, if the state is newer than the last step. */
-const withCurrentState = (
-  steps: HistoryReply['steps'],
-  value: unknown,
-  context: unknown,
-): readonly InspectionEnvelope[] => {
+const withCurrentState = (steps: HistoryReply['steps'], snapshot: ActorSnapshot): readonly InspectionEnvelope[] => {
   const recentSteps = withoutNumbers(steps);
-  if (JSON.stringify(recentSteps.at(-1)?.snapshot?.value) === JSON.stringify(value)) return recentSteps;
-  const snapshot = { value, tags: [], context, status: 'active' };
+  if (JSON.stringify(recentSteps.at(-1)?.snapshot?.value) === JSON.stringify(snapshot.value)) return recentSteps;
   return [...recentSteps, { type: '@xstate.actor', atMs: Date.now(), snapshot }];
 };
 
@@ -104,12 +100,13 @@ export class ClusterSource implements ActorDataSource {
         recentSteps: stepsToEnvelopes(steps),
       };
     }
-    const { value, tags, context, operable, pending, unreadable } = snapshotReply;
-    const recentSteps = key === undefined ? stepsToEnvelopes(steps) : withCurrentState(steps, value, context);
+    const { value, tags, context, status = 'active', operable, pending, unreadable } = snapshotReply;
+    const snapshot = { value, tags, context, status };
+    const recentSteps = key === undefined ? stepsToEnvelopes(steps) : withCurrentState(steps, snapshot);
     return {
       ...identity,
       operable,
-      snapshot: { value, tags, context, status: 'active' },
+      snapshot,
       recentSteps,
       isJob: pending?.work?.[0]?.kind === 'job',
       isStored: pending !== undefined,
@@ -171,8 +168,8 @@ export class ClusterSource implements ActorDataSource {
   }
 
   async #pollState(id: string, listener: (envelope: InspectionEnvelope) => void): Promise<void> {
-    const { value, tags, context } = await this.#fetchSnapshot(id);
-    listener({ type: '@xstate.actor', atMs: Date.now(), snapshot: { value, tags, context, status: 'active' } });
+    const { value, tags, context, status = 'active' } = await this.#fetchSnapshot(id);
+    listener({ type: '@xstate.actor', atMs: Date.now(), snapshot: { value, tags, context, status } });
   }
 
   #fetchSnapshot(id: string) {

@@ -1,5 +1,5 @@
 <script lang="ts">
-/** The dialog of `askToConfirm`. Cancel comes first and so has the focus, which makes a repeated Enter harmless. */
+/** The dialog of `askToConfirm`. "Go back" comes first and so has the focus, so a repeated Enter is harmless. */
 import { showModal } from '../showModal.ts';
 import { escapeControlChars } from '../text.ts';
 
@@ -19,7 +19,7 @@ const { question, loss, action, onanswer }: Props = $props();
   <p>{escapeControlChars(loss)}</p>
   <form method="dialog">
     <div class="end">
-      <button>Cancel</button>
+      <button>Go back</button>
       <button class="bad" value="confirmed">{action}</button>
     </div>
   </form>

@@ -25,8 +25,10 @@ interface Props {
   readonly client: KeyedActorClient;
   readonly isPool: boolean;
   readonly lane: string | undefined;
+  /** Called after each command, which may have changed the actors or jobs. */
+  readonly onchange: () => void;
 }
-const { router, client, isPool, lane }: Props = $props();
+const { router, client, isPool, lane, onchange }: Props = $props();
 
 const list = new PagedList('letters', (filter: LetterFilter, after, signal) =>
   client.letterPage(filter, Number(after ?? 0), signal),
@@ -62,13 +64,22 @@ const resendAll = async (): Promise<undefined> => {
   const loss = 'Their events, tasks and jobs run again, which cannot be undone.';
   if (await askToConfirm({ question, loss, action: 'Retry all' })) await resend(batch);
 };
+const resendOne = (letter: ListedLetter) => {
+  const question = `Retry dead letter ${letter.number} for ${nameOf(letter)}?`;
+  const loss = 'Its event, task or job runs again, which cannot be undone.';
+  return run(() => resend([letter]), { confirm: { question, loss, action: 'Retry' } });
+};
 const discard = ({ number, event, isInternal }: ListedLetter, name: string) => {
   const subject = isPool ? `The failed job ${name}` : `The event ${eventText(event as ActorEvent)} for ${name}`;
   const loss = `${subject} is lost permanently, and ${isInternal ? 'its task or timer' : 'it'} cannot be retried.`;
   const confirm = { question: `Discard dead letter ${number}?`, loss, action: 'Discard' };
   return run(() => client.discard(number).then(() => `Discarded dead letter ${number} for ${name}.`), { confirm });
 };
-const run: Command['run'] = (action, options) => command.run(action, options).finally(() => list.reload());
+const run: Command['run'] = (action, options) =>
+  command
+    .run(action, options)
+    .finally(() => list.reload())
+    .finally(onchange);
 </script>
 
 {#if total > 0 || isFiltered || command.outcome || command.isRunning || list.errorMessage}
@@ -118,7 +129,7 @@ const run: Command['run'] = (action, options) => command.run(action, options).fi
           </div>
           {#if client.mayControl}
             <div class="actions">
-              <button aria-label="Retry {subject}" {disabled} onclick={() => run(() => resend([letter]))}>Retry</button>
+              <button aria-label="Retry {subject}" {disabled} onclick={() => resendOne(letter)}>Retry</button>
               <button class="quiet" aria-label="Discard {subject}" {disabled} onclick={() => discard(letter, name)}>
                 Discard
               </button>

@@ -30,7 +30,7 @@ const list = new PagedList('keys', (_: KeysQuery, after, signal) => {
   return client.find({ ...query, after }, onProgress).finally(() => (scannedCount = undefined));
 });
 const page = $derived(list.shown?.page);
-const isPool = $derived(page?.jobStates !== undefined);
+const isPool = $derived(list.latest?.page.jobStates !== undefined);
 const noun = $derived(isPool ? 'job' : 'actor');
 
 // ── States ──────────────────────────────────────────────────────────────────
@@ -130,8 +130,12 @@ const onkeydown = ({ key }: KeyboardEvent): void => {
       >
     {/if}
     {#if page?.statuses !== undefined}
-      <select aria-label="Status" bind:value={() => query.status, (status) => list.filterBy({ status })}>
-        <option value={undefined}>Any status</option>
+      <!-- Svelte would write an undefined value back on mounting, and so restart the list. -->
+      <select
+        aria-label="Status"
+        bind:value={() => query.status ?? '', (status) => list.filterBy({ status: status || undefined })}
+      >
+        <option value="">Any status</option>
         {#each Object.entries(page.statuses) as [name, actorCount] (name)}
           <option value={name}>{name} ({formatNumber(actorCount)})</option>
         {/each}
@@ -158,7 +162,7 @@ const onkeydown = ({ key }: KeyboardEvent): void => {
   </div>
   {#if lane !== undefined}
     {#key lane}
-      <LanePanel {client} {lane} />
+      <LanePanel {client} {lane} onchange={() => list.reload()} />
     {/key}
   {/if}
   {#if list.errorMessage !== ''}
@@ -250,7 +254,7 @@ const onkeydown = ({ key }: KeyboardEvent): void => {
     {:else if list.errorMessage === '' && scannedCount === undefined}
       <p class="dim">Loading the actors…</p>
     {/if}
-    <DeadLetterList {router} {client} {isPool} {lane} />
+    <DeadLetterList {router} {client} {isPool} {lane} onchange={() => list.reload()} />
   </div>
 </div>
 

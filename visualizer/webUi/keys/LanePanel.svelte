@@ -8,7 +8,13 @@ import { poll } from '../poll.ts';
 import { countText } from '../text.ts';
 import type { KeyedActorClient } from './keys.ts';
 
-const { client, lane }: { readonly client: KeyedActorClient; readonly lane: string } = $props();
+interface Props {
+  readonly client: KeyedActorClient;
+  readonly lane: string;
+  /** Called after each command, which may have changed the lane's jobs. */
+  readonly onchange: () => void;
+}
+const { client, lane, onchange }: Props = $props();
 
 const refreshMs = 2_000;
 const command = new Command();
@@ -24,10 +30,12 @@ $effect(() => {
   return poll(refreshMs, refresh, (message) => (errorMessage = message));
 });
 
-const cancelAll = (counts: string) => {
-  const loss = `Its unfinished jobs (${counts}, and any that are not due yet) are cancelled permanently.`;
+const run: Command['run'] = (action, options) => command.run(action, options).finally(onchange);
+const cancelAll = () => {
+  const loss =
+    'Every unfinished job of the lane is cancelled permanently. That includes running and delayed jobs, and can include jobs that arrive before the command has finished.';
   const confirm = { question: `Cancel all jobs of the lane ${lane}?`, loss, action: 'Cancel all jobs' };
-  return command.run(async () => `Cancelled ${countText(await client.cancelLaneJobs(lane), 'job')}.`, { confirm });
+  return run(async () => `Cancelled ${countText(await client.cancelLaneJobs(lane), 'job')}.`, { confirm });
 };
 </script>
 
@@ -37,18 +45,17 @@ const cancelAll = (counts: string) => {
     <span class="bad" role="alert">Its status could not be read: {errorMessage}</span>
   {:else if status !== undefined}
     {@const { isPaused, waiting, running } = status}
-    {@const counts = `${waiting} waiting, ${running} running`}
     <span class:warn={isPaused}>{isPaused ? 'Paused' : 'Not paused'}</span>
-    <span>{counts}</span>
+    <span>{waiting} waiting, {running} running</span>
     <span class="dim space">Limits: {laneLimitsText(status)}</span>
     {#if client.mayControl}
-      <button disabled={command.isRunning} onclick={() => command.run(() => client.setLanePaused(lane, !isPaused))}>
+      <button disabled={command.isRunning} onclick={() => run(() => client.setLanePaused(lane, !isPaused))}>
         {isPaused ? 'Resume' : 'Pause'}
       </button>
       <button
         title={isPaused ? undefined : 'Pause the lane first'}
         disabled={command.isRunning || !isPaused}
-        onclick={() => cancelAll(counts)}
+        onclick={cancelAll}
       >
         Cancel all
       </button>

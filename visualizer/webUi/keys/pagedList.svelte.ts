@@ -20,9 +20,11 @@ export class PagedList<Filter, Reply extends Page> {
   readonly #name: string;
   #requested = $state.raw<Position<Filter>>({ filter: {}, cursors: [] });
   /** The latest reply with its own position, so that labels and commands refer to what the screen shows. */
-  shown = $state.raw<Position<Filter> & { readonly page: Reply }>();
+  latest = $state.raw<Position<Filter> & { readonly page: Reply }>();
   errorMessage = $state('');
   readonly filter = $derived(this.#requested.filter);
+  /** The reply to an earlier filter is shown while the next one loads, but not if that has failed. */
+  readonly shown = $derived(this.errorMessage === '' || this.latest?.filter === this.filter ? this.latest : undefined);
 
   /** Must be called while a component is initialised. */
   constructor(
@@ -35,7 +37,7 @@ export class PagedList<Filter, Reply extends Page> {
       const { filter, cursors } = this.#requested;
       const refresh = async (signal: AbortSignal): Promise<void> => {
         const page = await load(filter, cursors.at(-1), signal);
-        if (!signal.aborted) this.shown = { filter, cursors, page };
+        if (!signal.aborted) this.latest = { filter, cursors, page };
       };
       return poll(refreshMs, refresh, (message) => (this.errorMessage = message));
     });

@@ -5,10 +5,11 @@ import { macWithColons, readMac } from '../../../protocol/mac.ts';
 import { parseMultiaddr } from '../../../protocol/membership/multiaddr.ts';
 import type { Member } from '../../../protocol/membership/types.ts';
 import type { BrowserBus } from '../bus.ts';
+import { askToConfirm } from '../commands/confirmation.ts';
 import { uiErrorText } from '../commands/outcome.ts';
 import FileButton from '../FileButton.svelte';
 import { showModal } from '../showModal.ts';
-import { durationSummary } from '../text.ts';
+import { countText, durationSummary } from '../text.ts';
 import DraftPanel from './DraftPanel.svelte';
 import {
   type AdminSession,
@@ -48,6 +49,12 @@ const remainingMs = $derived(expiresAtMs === undefined ? undefined : expiresAtMs
 /** Replaces a member's staged edit, or removes it. */
 const stageEdit = (name: string, ...next: Edit[]): void =>
   draft.stage(clusterIdentity, (staged) => [...staged.filter((edit) => edit.name !== name), ...next]);
+const stopEditing = async (): Promise<void> => {
+  const loss = `This discards ${countText(edits.length, 'staged change')}.`;
+  if (edits.length > 0 && !(await askToConfirm({ question: 'Stop editing?', loss, action: 'Discard' }))) return;
+  draft.stage(clusterIdentity, () => []);
+  onadministrator(undefined);
+};
 const dateText = (ms: number): string => new Date(ms).toISOString().slice(0, 10);
 const tones: Readonly<Record<string, string>> = { healthy: 'good', degraded: 'warn', unconfigured: 'bad' };
 const editLabels = {
@@ -142,14 +149,7 @@ const onsubmit = (event: SubmitEvent): void => {
       {#if administrator === undefined}
         <button onclick={() => openDialog('bundle')}>Change members…</button>
       {:else}
-        <button
-          onclick={() => {
-            draft.stage(clusterIdentity, () => []);
-            onadministrator(undefined);
-          }}
-        >
-          Stop editing
-        </button>
+        <button onclick={stopEditing}>Stop editing</button>
       {/if}
     </section>
     {#if administrator !== undefined}

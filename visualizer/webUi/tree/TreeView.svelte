@@ -76,7 +76,7 @@ const loadDeadLetters = async (): Promise<void> => {
     50,
   );
   notes = [...failures, ...stored.notes];
-  total = replies.reduce((sum, reply) => sum + reply.total, stored.letters.length);
+  total = replies.reduce((sum, reply) => sum + reply.total, stored.total);
   letters = [...stored.letters, ...replies.flatMap((reply) => reply.letters)]
     .sort((a, b) => b.atMs - a.atMs)
     .slice(0, deadLettersMax);
@@ -108,6 +108,9 @@ $effect(() => (isOpen ? poll(refreshMs, loadDeadLetters) : undefined));
 {#snippet deadLetters()}
   <details class="panel" bind:open={isOpen}>
     <summary>Dead letters <span class="dim">undelivered or failed events{isOpen ? `: ${total}` : ''}</span></summary>
+    {#if letters.length < total}
+      <p class="warn">{countText(total - letters.length, 'dead letter')} not shown</p>
+    {/if}
     {#each notes as note}
       <p class="warn">{note}</p>
     {/each}
