@@ -100,17 +100,18 @@ test('the web UI cancels a job and interrupts a task', async () => {
   const url = String((await viz.line('console')).console);
   const open = async (name: string) => {
     const page = await browser.newPage();
-    page.on('dialog', (dialog) => void dialog.accept());
     await page.goto(url);
     await page.getByRole('link', { name, exact: true }).first().click();
     return page;
   };
   const pool = await open('mail');
   await pool.getByRole('button', { name: 'Cancel the job later' }).click();
+  await pool.locator('dialog [value=confirmed]').click();
   await pool.getByRole('row', { name: /later cancelled/ }).waitFor();
   const order = await open('order');
   await order.getByRole('link', { name: 'A-1' }).click();
   await order.getByRole('button', { name: 'Pending' }).click();
   await order.getByRole('button', { name: 'Interrupt charge' }).click();
+  await order.locator('dialog [value=confirmed]').click();
   await order.getByText('Interrupted charge: charging → declined').waitFor();
 });

@@ -115,6 +115,7 @@ test('a machine file continues from an earlier step, and does so again', async (
   await page.getByLabel('Collapse').uncheck();
   for (let round = 0; round < 2; round++) {
     await page.getByRole('button', { name: 'add', exact: true }).click();
+    await page.getByRole('button', { name: 'Send', exact: true }).click();
     await expect.poll(() => additions.count(), { timeout: 60_000 }).toBe(round + 1);
     await page.getByRole('button', { name: 'pay', exact: true }).click();
     await page.locator('[data-state="paying"][data-active]').waitFor();

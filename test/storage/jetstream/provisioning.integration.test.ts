@@ -181,7 +181,7 @@ test('the documented permissions are enough for actors, folders and the CLI, wit
   const viz = cli.start(['viz', '--operator', '--port', '0', '--json', ...login]);
   const tab = await openTab(String((await viz.line('console')).console));
   expect(await tab.request({ type: 'applications' })).toEqual(['one']);
-  expect(await tab.ask('one', 'supervisor.tree')).toMatchObject({ tree: { id: 'one' } });
+  expect(await tab.ask('one', 'supervisor.tree')).toMatchObject({ id: 'one' });
   await system.stop();
   expect((await cli.call('backup', 'shop.backup', '--from', servers, ...login)).stdout).toContain('2 actors');
   expect((await cli.call('restore', 'shop.backup', servers, '--replace')).stderr).toMatch(

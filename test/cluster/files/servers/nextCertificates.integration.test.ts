@@ -75,6 +75,7 @@ test('`up`, folders, verifiers, holders and the web UI continue through three CA
   await page.getByRole('button', { name: 'Continue' }).click();
   await page.getByRole('button', { name: 'Revoke validator-3' }).click();
   await page.getByRole('button', { name: 'Sign and publish' }).click();
+  await page.locator('dialog [value=confirmed]').click();
   await page.getByText('The last change is not complete').getByText('isochron membership apply').waitFor();
   const status = async () => (await cli.call('status', '--dir', 'site')).stdout;
   await until('the due step', async () => /until the CA is replaced.*apply/s.exec(await status()) ?? undefined);
