@@ -1,4 +1,4 @@
-/** `NonRetryableError` and `RetryAfterError` steer the retries of tasks and jobs. All in virtual time. */
+/** `NonRetryableError` and `RetryAfterError` control the retries of tasks and jobs. All in virtual time. */
 import { describe, expect, test } from 'vitest';
 import { createMachine, fromPromise } from 'xstate';
 import {

@@ -115,7 +115,8 @@ const choices = $derived(
 );
 
 const resolveAll = async (): Promise<Outcome> => {
-  const [startedConflicts, targets] = [bulkConflicts, choices];
+  const startedConflicts = bulkConflicts;
+  const targets = choices;
   const problems: Outcome[] = [];
   for (processedCount = 0; processedCount < targets.length && bulkConflicts === startedConflicts; ) {
     const batch = targets.slice(processedCount, processedCount + concurrency);

@@ -65,7 +65,9 @@ const addMember = (event: SubmitEvent): void => {
 
 const publish = (): Promise<unknown> => {
   // The props can change while the requests below are pending. Sign only what the administrator has reviewed.
-  const [current, reviewedEdits, signer] = [membership, edits, administrator];
+  const current = membership;
+  const reviewedEdits = edits;
+  const signer = administrator;
   const send = async () => {
     const nowMs = signingTime(Date.now(), await fetchClusterTime(bus, Date.now()));
     const editedMembership = applyEdits(current.snapshot, reviewedEdits);
