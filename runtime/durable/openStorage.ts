@@ -6,6 +6,8 @@ import type { Broker } from '../../storage/broker.ts';
 import { retry } from '../../storage/retry.ts';
 import type { World } from '../world/world.ts';
 
+const electionWaitMs = 10_000;
+
 /**
  * Runs `open` with the World's broker. The NATS client and the protocols on top of it are loaded only by applications
  * that use them.
@@ -22,10 +24,14 @@ export const withBroker = async <T>(
   if (broker !== undefined) return open(broker);
   if (jetStream === undefined) throw new TypeError('this World has no broker');
   const { explainOpenFailure, openBroker } = await import('../../storage/jetstream/broker.ts');
-  const { lacksServers } = await import('../../storage/jetstream/refusals.ts');
+  const { hasNoResponders, lacksServers } = await import('../../storage/jetstream/refusals.ts');
   const sharedBroker = await openBroker(jetStream, clock);
+  // A new stream does not respond until it has a leader, and the other servers have learned of its subjects.
+  const hasJetStream = jetStream.domain === undefined && (await jetStream.open()).info?.jetstream === true;
+  const isElecting = (error: unknown): boolean => hasJetStream && hasNoResponders(error);
+  const attempt = () => retry(() => open(sharedBroker), { clock, withinMs: electionWaitMs, isTransient: isElecting });
   const isTransient = (error: unknown): boolean => jetStream.isPlacementManaged === true && lacksServers(error);
-  return retry(() => open(sharedBroker), { clock, isWanted, isTransient }).catch((error: unknown) =>
+  return retry(attempt, { clock, isWanted, isTransient }).catch((error: unknown) =>
     Promise.reject(explainOpenFailure(error)),
   );
 };

@@ -45,6 +45,12 @@ export const lacksServers = (error: unknown): boolean => {
   return isUnavailable(cause) || (cause instanceof Error && cause.name === 'JetStreamNotEnabled');
 };
 
+/** Whether nothing listened to a request. nats.js reports that in the same way as an account without JetStream. */
+export const hasNoResponders = (error: unknown): boolean => {
+  const cause = error instanceof Error ? error.cause : undefined;
+  return cause instanceof Error && cause.name === 'JetStreamNotEnabled' && !(cause.cause instanceof JetStreamApiError);
+};
+
 /** Whether a stream has reached its `max_bytes`. */
 export const isStreamFull = (error: unknown): boolean =>
   error instanceof JetStreamApiError && error.message.startsWith('maximum bytes');

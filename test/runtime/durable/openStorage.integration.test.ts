@@ -1,4 +1,4 @@
-/** A validator's actors wait for the other validators' servers, instead of crashing until those have joined. */
+/** Actors wait for servers that have not joined and for streams that have no leader yet, instead of crashing. */
 // @module-tag slow
 import { expect, onTestFinished, test } from 'vitest';
 import { createClock } from '../../../runtime/clock/clock.ts';
@@ -39,4 +39,20 @@ test('a validator retries while servers are lacking, until the storage is no lon
   await expect(create({ name: 'huge', subject: 'huge', maxBytes: 2 ** 52 }, () => true)).rejects.toThrow(
     'insufficient',
   );
+});
+
+test('a start waits for a stream that does not respond yet, instead of reporting that JetStream is missing', async () => {
+  const servers = await startRouted(temporaryDirectory(), 2);
+  const clock = createClock();
+  const jetStream = new SharedJetStream({ servers: servers.map(({ url }) => url), node: 'app', replicas: 1 }, clock);
+  onTestFinished(async () => {
+    jetStream.close();
+    await Promise.all(servers.map((server) => server.down()));
+  });
+  let attemptCount = 0;
+  const open = async (broker: Broker) => {
+    if (++attemptCount === 3) await broker.createStream({ name: 'late', subject: 'late' });
+    return broker.stream('late').append({ subject: 'late', data: Uint8Array.of(1) });
+  };
+  expect(await withBroker({ clock, jetStream } as unknown as World, open)).toBe(1);
 });
