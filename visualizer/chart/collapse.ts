@@ -3,7 +3,7 @@
  * over the transitions that cross its border.
  */
 import { flattenStates, type State, type Statechart, type Transition, treeOf } from './statechart.ts';
-import { groupBy } from './text.ts';
+import { listGroups } from './text.ts';
 
 /** Returns the paths of the states that can be collapsed. */
 export const compoundPaths = (chart: Statechart): readonly string[] =>
@@ -44,7 +44,7 @@ export const collapsedForms = (chart: Statechart): ReadonlyMap<string, Statechar
 
 /** Merges the transitions that would get the same label and target, such as the `error` of several hidden tasks. */
 const mergeAlike = (transitions: readonly Transition[]): readonly Transition[] =>
-  groupBy(transitions, ({ kind, text, guard, isElse, to }) => JSON.stringify([kind, text, guard, isElse, to])).map(
+  listGroups(transitions, ({ kind, text, guard, isElse, to }) => JSON.stringify([kind, text, guard, isElse, to])).map(
     (group) => ({
       ...group[0],
       standsFor: group.flatMap(({ standsFor = [] }) => standsFor),

@@ -5,10 +5,10 @@
 import { childrenInOrder, type State, type Statechart, StateTree, type Transition } from './statechart.ts';
 import {
   clauseWords,
-  groupBy,
   groupIntoClauses,
   type Line,
   lineHeight,
+  listGroups,
   textRun,
   triggerTextRun,
   type Word,
@@ -71,7 +71,7 @@ export const buildChartPlan = (
 ): ChartPlan => {
   const tree = new StateTree(chart);
   const transitionTargets = classifyTransitions(tree, isListedAsText);
-  const links = groupBy(
+  const links = listGroups(
     [...transitionTargets.values()].flat().filter(({ displayMode }) => displayMode !== 'text'),
     ({ transition, to }) => JSON.stringify([transition.from, to]),
   ).map((group) => buildLink(group, tree, direction));
@@ -241,7 +241,7 @@ const buildLabel = (
   labelWidth: number,
 ): Label => {
   const { shown, omitted } = limitItems(
-    groupBy(transitions, ({ event }) => event),
+    listGroups(transitions, ({ event }) => event),
     labelTriggersMax,
   );
   const clauses = groupIntoClauses(shown.flat(), stateTransitions).map(clauseWords);
@@ -323,7 +323,7 @@ const transitionTexts = (
   state: State,
   tree: StateTree,
 ): readonly Text[] =>
-  groupBy(transitionTargets, ({ to, transition }) => JSON.stringify([to, transition.missing])).flatMap((group) => {
+  listGroups(transitionTargets, ({ to, transition }) => JSON.stringify([to, transition.missing])).flatMap((group) => {
     const [{ to, transition }] = group;
     const targets = [...(to === undefined ? [] : [tree.nameOf(to)]), ...transition.missing];
     const transitions = group.map((transitionTarget) => transitionTarget.transition);
@@ -342,7 +342,7 @@ const internalEventsText = (transitionTargets: readonly TransitionTarget[], stat
   const handled = transitionTargets
     .map(({ transition }) => transition)
     .filter(({ to, actions }) => to.length + actions.length > 0);
-  const triggers = groupBy(handled, ({ event }) => event).map(([first]) => [
+  const triggers = listGroups(handled, ({ event }) => event).map(([first]) => [
     triggerTextRun(first) ?? textRun('always'),
   ]);
   const { shown, omitted } = limitItems(triggers, state.path === '' ? rootInternalEventsMax : internalEventsMax);

@@ -1,4 +1,5 @@
 /** Text in statechart diagrams: wording of transitions, width measurement and line wrapping. */
+import { groupBy } from '../../protocol/groupBy.ts';
 import { letters, widths } from './letters.ts';
 import type { Transition } from './statechart.ts';
 
@@ -53,7 +54,7 @@ export const groupIntoClauses = (
   transitions: readonly Transition[],
   stateTransitions: readonly Transition[],
 ): readonly LabelClause[] => {
-  const triggerConditions = groupBy(transitions, triggerKeyOf).map((branches) => {
+  const triggerConditions = listGroups(transitions, triggerKeyOf).map((branches) => {
     const [first] = branches;
     const coversAllBranches =
       stateTransitions.filter((transition) => isSameTrigger(transition, first)).length === branches.length;
@@ -61,7 +62,7 @@ export const groupIntoClauses = (
     const isUnconditional = coversAllBranches && branches.some(({ guard }) => guard === undefined);
     return { first, condition: isUnconditional ? undefined : [...conditions].join(' or ') || undefined };
   });
-  return groupBy(triggerConditions, ({ condition }) => condition ?? '').map((group) => ({
+  return listGroups(triggerConditions, ({ condition }) => condition ?? '').map((group) => ({
     transitions: group.map(({ first }) => first),
     condition: group[0].condition,
   }));
@@ -72,16 +73,8 @@ const isSameTrigger = (a: Transition, b: Transition): boolean => triggerKeyOf(a)
 
 const conditionOf = ({ guard, isElse }: Transition): string | undefined => guard ?? (isElse ? 'else' : undefined);
 
-/** Groups items by key, in order of first appearance. */
-export const groupBy = <T>(items: readonly T[], keyOf: (item: T) => string): readonly (readonly [T, ...T[]])[] => {
-  const groups = new Map<string, [T, ...T[]]>();
-  for (const item of items) {
-    const group = groups.get(keyOf(item));
-    if (group === undefined) groups.set(keyOf(item), [item]);
-    else group.push(item);
-  }
-  return [...groups.values()];
-};
+/** Lists the groups of items with the same key, in order of first appearance. */
+export const listGroups = <T>(items: readonly T[], keyOf: (item: T) => string) => [...groupBy(items, keyOf).values()];
 
 export const clauseWords = ({ transitions, condition }: LabelClause): readonly Word[] => {
   const triggers = transitions.map(triggerTextRun).filter((trigger) => trigger !== undefined);

@@ -13,6 +13,7 @@
  * unless a pending deadline would be lost.
  */
 import type { AnyStateMachine, AnyStateNode } from 'xstate';
+import { groupBy } from '../../../protocol/groupBy.ts';
 import { hasEventType, isMachine, stateNodesOf } from '../definition/machineNames.ts';
 import type { PersistedChild, PersistedState } from '../machine/persistedState.ts';
 import { getStateNodes } from '../machine/xstate.ts';
@@ -68,7 +69,8 @@ class TreeMatcher {
   readonly #state: PersistedState;
   readonly #options: MatchOptions;
   /** The stored timers, by the stored path of their receiver. */
-  readonly #timers = new Map<string, ReturnType<typeof collectTimers>>();
+  readonly #timers: ReadonlyMap<string, ReturnType<typeof collectTimers>>;
+  readonly #timersBySender: ReadonlyMap<string, ReturnType<typeof collectTimers>>;
   /** The new paths of children, by their stored path. */
   readonly #movedChildren = new Map<string, ActorPath>();
   /** The new event types of timers, by the new path of their machine and their stored type. */
@@ -77,8 +79,9 @@ class TreeMatcher {
   constructor(state: PersistedState, options: MatchOptions) {
     this.#state = state;
     this.#options = options;
-    for (const timer of collectTimers(state))
-      this.#timers.set(pathKey(timer.to), [...(this.#timers.get(pathKey(timer.to)) ?? []), timer]);
+    const timers = collectTimers(state);
+    this.#timers = groupBy(timers, ({ to }) => pathKey(to));
+    this.#timersBySender = groupBy(timers, ({ from }) => pathKey(from));
   }
 
   match(machine: AnyStateMachine): PersistedState {
@@ -140,7 +143,7 @@ class TreeMatcher {
       ...matchContext(machine, stored, isRoot ? this.#options : { isCheck }, report),
       children: this.#matchTimersAndChildren(level, stored, declarationsOf(machine, states)),
     };
-    const timers = [...this.#timers.values()].flat().filter(({ from }) => pathKey(from) === pathKey(storedPath));
+    const timers = this.#timersBySender.get(pathKey(storedPath)) ?? [];
     reportSkippedSteps({ ...matched, machine, states, timers, isCheck }, report);
     return matched;
   }

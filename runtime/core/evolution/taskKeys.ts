@@ -2,7 +2,7 @@
  * Moves idempotency keys with their tasks. The keys are stored next to the state, by task path. While a state is
  * migrated and matched, each task carries its own key.
  */
-import type { PersistedState } from '../machine/persistedState.ts';
+import type { PersistedChild, PersistedState } from '../machine/persistedState.ts';
 import { collectChildren, mapDescendants } from '../state/storedTree.ts';
 import type { ReportFinding } from './findings.ts';
 
@@ -22,13 +22,17 @@ const collectIdempotencyKeys = (state: PersistedState): TaskKeys =>
     ),
   );
 
-/** Returns the paths whose tasks the state no longer has. A child without a snapshot may have any task inside it. */
+/** A child without a snapshot restarts from scratch, so it may have any task inside it. */
+const isInRestartedChild = (children: ReadonlyMap<string, PersistedChild>, path: string): boolean =>
+  [...path.matchAll(/\//g)].some(({ index }) => {
+    const ancestor = children.get(path.slice(0, index));
+    return ancestor !== undefined && ancestor.snapshot === undefined;
+  });
+
+/** Returns the paths whose tasks the state no longer has. */
 export const findEndedTasks = (state: PersistedState, paths: readonly string[]): readonly string[] => {
   const children = collectChildren(state);
-  const missingPaths = paths.filter((path) => !children.has(path));
-  if (missingPaths.length === 0) return missingPaths;
-  const restartedPaths = [...children].flatMap(([path, { snapshot }]) => (snapshot === undefined ? `${path}/` : []));
-  return missingPaths.filter((path) => !restartedPaths.some((prefix) => path.startsWith(prefix)));
+  return paths.filter((path) => !children.has(path) && !isInRestartedChild(children, path));
 };
 
 /**
@@ -36,10 +40,8 @@ export const findEndedTasks = (state: PersistedState, paths: readonly string[]):
  * machines that restart from scratch.
  */
 export const currentIdempotencyKeys = (state: PersistedState, stored: TaskKeys): TaskKeys => {
-  const restartedChildren = [...collectChildren(state)].filter(([, { snapshot }]) => snapshot === undefined);
-  const nestedKeys = Object.entries(stored).filter(([task]) =>
-    restartedChildren.some(([path]) => task.startsWith(`${path}/`)),
-  );
+  const children = collectChildren(state);
+  const nestedKeys = Object.entries(stored).filter(([path]) => isInRestartedChild(children, path));
   return { ...Object.fromEntries(nestedKeys), ...collectIdempotencyKeys(state) };
 };
 
@@ -54,9 +56,9 @@ export const migrateKeepingIdempotencyKeys = (
 ): PersistedState => {
   const originalTasks = [...collectChildren(state)].map(([path, task]) => ({ ...task, path }));
   const migrated = migrate(state);
-  const survivingKeys = Object.values(collectIdempotencyKeys(migrated));
+  const survivingKeys = new Set(Object.values(collectIdempotencyKeys(migrated)));
   const tasksWithLostKeys = originalTasks.filter(
-    ({ idempotencyKey }) => idempotencyKey && !survivingKeys.includes(idempotencyKey),
+    ({ idempotencyKey }) => idempotencyKey && !survivingKeys.has(idempotencyKey),
   );
   const keylessTasks = [...collectChildren(migrated)].filter(([, task]) => task.idempotencyKey === undefined);
   const recoveredKeys: Record<string, string> = {};

@@ -99,6 +99,8 @@ export class Engine {
   #pausedEvents: Parameters<Relay>[] | undefined;
   /** XState's original function for passing events between actors. It is set once events are intercepted. */
   #relay: Relay | undefined;
+  /** Whether an event has been passed on since `#runTogether` last began a dispatch. */
+  #hasRelayed = false;
   #state: MachineState | undefined;
   #effectRunner: EffectRunner | undefined;
   #tasks: Tasks | undefined;
@@ -153,6 +155,7 @@ export class Engine {
           error: orphanedText,
         });
       if (target !== this.#actor && isMachine(logicOf(target))) this.mayHaveRunAction = true;
+      this.#hasRelayed = true;
       this.#relay?.(source, target, event);
     }
   }
@@ -179,6 +182,7 @@ export class Engine {
     const host: RestorationHost = {
       step: (cause, run) => this.#runStep(run, cause),
       stepAfter: (delayMs, cause, run) => this.#runStepAfter(delayMs, run, cause),
+      together: (steps) => this.#runTogether(steps),
       onReinvoked: (child) => this.host.idempotencyKeys?.adopt([child]),
       abandoned: (event) => this.host.onTaskAbandoned(event),
     };
@@ -194,6 +198,19 @@ export class Engine {
     });
   }
 
+  /**
+   * Lets steps share a dispatch, because the end of each dispatch inspects the whole actor. A step that causes an event
+   * ends its dispatch, so that its consequences are saved, or blamed on it, before the next step runs.
+   */
+  #runTogether(steps: readonly (() => void)[]): void {
+    const remainingSteps = steps.toReversed();
+    while (remainingSteps.length > 0 && this.view().status === 'active')
+      this.host.guard(() => {
+        this.#hasRelayed = false;
+        while (remainingSteps.length > 0 && !this.#hasRelayed) remainingSteps.pop()?.();
+      });
+  }
+
   /** Runs a step now or after a delay. It is postponed while the engine is paused, because no task may start then. */
   #runStepAfter(delayMs: number | undefined, run: () => void, cause?: DispatchCause): void {
     if (delayMs !== undefined) this.#clock.after(delayMs, () => this.#runStepAfter(undefined, run, cause));
@@ -203,7 +220,12 @@ export class Engine {
 
   /** The table of tasks. It is created on first use, because most actors have none. */
   get tasks(): Tasks {
-    this.#tasks ??= new Tasks(this.#actor, this.host, (delayMs, run) => this.#runStepAfter(delayMs, run));
+    this.#tasks ??= new Tasks(
+      this.#actor,
+      this.host,
+      (delayMs, run) => this.#runStepAfter(delayMs, run),
+      (steps) => this.#runTogether(steps),
+    );
     return this.#tasks;
   }
 

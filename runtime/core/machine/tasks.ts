@@ -18,6 +18,7 @@ import { unnamedSource } from '../state/actorSources.ts';
 import type { CapturedDelay } from '../state/capturedState.ts';
 import type { IdempotencyKeys } from '../state/idempotencyKeys.ts';
 import { shortErrorText } from '../state/pendingWork.ts';
+import type { RestorationHost } from '../state/restoration.ts';
 import { planTaskRetry } from '../state/taskRetries.ts';
 import { isIdempotentTask, sourceOfTask, type TaskSlots } from '../state/taskSlots.ts';
 import { isStorable } from '../state/values.ts';
@@ -72,16 +73,18 @@ export class Tasks implements DrainableTasks {
   readonly #root: AnyActor;
   readonly #host: TaskHost;
   readonly #runStepAfter: StepScheduler;
+  readonly #runTogether: RestorationHost['together'];
   readonly #heldLaunches = new Set<Launch>();
   /** The tasks that need a commit, and that no saved state lists as running yet. */
   readonly #unsavedLaunches: Launch[] = [];
   /** The tasks for which it matters if their state ends first: those that are held, resent or awaiting a job. */
   readonly #watched = new Set<AnyActorRef>();
 
-  constructor(root: AnyActor, host: TaskHost, runStepAfter: StepScheduler) {
+  constructor(root: AnyActor, host: TaskHost, runStepAfter: StepScheduler, runTogether: RestorationHost['together']) {
     this.#root = root;
     this.#host = host;
     this.#runStepAfter = runStepAfter;
+    this.#runTogether = runTogether;
   }
 
   /** The tasks that have begun and have not finished. */
@@ -193,7 +196,7 @@ export class Tasks implements DrainableTasks {
       });
     // A rejection means that the activation has ended, which reports its own failure and stops this machine.
     this.#host.whenCommitted().then(
-      () => launches.forEach(start),
+      () => this.#runTogether(launches.map((launch) => () => start(launch))),
       () => {},
     );
   }

@@ -117,7 +117,7 @@ export class DurableState {
   /** The entries to write together with the state of the current dispatch, such as schedules and idempotency keys. */
   #stagedEntries: Readonly<Record<string, StoreValue>> | undefined;
   /** The paths of the tasks that have an idempotency key, so that a save need not read the keys. */
-  #pathsWithKeys: readonly string[] = [];
+  #pathsWithKeys: Set<string> | undefined;
   /** The deferred events to write together with the next state. */
   #stagedDeferredEvents: readonly StoreValue[] | undefined;
 
@@ -136,14 +136,14 @@ export class DurableState {
   load(): PersistedState | undefined {
     const { log, store } = this.#world;
     const keys = store.get(this.#key + taskKeysSuffix) as TaskKeys | undefined;
-    this.#pathsWithKeys = Object.keys(keys ?? {});
+    this.#pathsWithKeys = keys && new Set(Object.keys(keys));
     const { state, findings } = this.#read(keys);
     const blocker = findBlockingFinding(findings);
     if (blocker !== undefined) return this.#replaceIncompatibleState(blocker);
     for (const { why: reason } of findings)
       if (isFirstReport(this.#definition, reason)) log.warn('state_mismatch', { why: reason });
     const currentKeys = state && keys && currentIdempotencyKeys(state, keys);
-    if (currentKeys !== undefined && !isDeepStrictEqual(currentKeys, { ...keys })) this.idempotencyKeys = currentKeys;
+    if (currentKeys !== undefined && !isDeepStrictEqual(currentKeys, { ...keys })) this.#stageKeys(currentKeys);
     return this.#recoverSetAsideState(state) ?? state;
   }
 
@@ -256,7 +256,8 @@ export class DurableState {
     const { version } = this.#options;
     const retainedState = this.#withoutUnstoredFields(state);
     const { store } = this.#world;
-    if (this.#pathsWithKeys.length > 0) this.#dropKeysOfEndedTasks(state);
+    if (this.#pathsWithKeys?.size)
+      for (const path of findEndedTasks(state, [...this.#pathsWithKeys])) this.setIdempotencyKey(path, undefined);
     const isStored =
       (this.#stagedDeferredEvents ?? this.#stagedEntries) === undefined &&
       isStaging(store) &&
@@ -312,14 +313,22 @@ export class DurableState {
     return (this.#stagedEntries?.[key] ?? this.#world.store.get(key) ?? {}) as TaskKeys;
   }
 
-  set idempotencyKeys(keys: TaskKeys) {
-    this.#pathsWithKeys = Object.keys(keys);
-    this.stage({ [this.#key + taskKeysSuffix]: keys });
+  /** Sets or removes a task's key. The staged keys are changed in place, because one event may start many tasks. */
+  setIdempotencyKey(path: string, key: string | undefined): void {
+    if (key === undefined && this.#pathsWithKeys?.has(path) !== true) return;
+    if (this.#stagedEntries?.[this.#key + taskKeysSuffix] === undefined) this.#stageKeys(this.idempotencyKeys);
+    if (key === undefined) {
+      Reflect.deleteProperty(this.idempotencyKeys, path);
+      this.#pathsWithKeys?.delete(path);
+    } else {
+      Object.defineProperty(this.idempotencyKeys, path, { value: key, enumerable: true, configurable: true });
+      this.#pathsWithKeys?.add(path);
+    }
   }
 
-  #dropKeysOfEndedTasks(state: PersistedState): void {
-    const endedPaths = findEndedTasks(state, this.#pathsWithKeys);
-    if (endedPaths.length > 0) this.idempotencyKeys = omitFields(this.idempotencyKeys, endedPaths) as TaskKeys;
+  #stageKeys(keys: TaskKeys): void {
+    this.#pathsWithKeys = new Set(Object.keys(keys));
+    this.stage({ [this.#key + taskKeysSuffix]: { ...keys } });
   }
 
   /**
@@ -404,7 +413,7 @@ export class DurableState {
   forget(): void {
     this.#tryWrite(() => this.#world.store.delete(this.#key));
     // The empty entry stays, because it reveals that a run has finished (`markFinishedRun`).
-    if (this.#pathsWithKeys.length > 0) this.#tryWrite(() => this.#world.store.put(this.#key + taskKeysSuffix, {}));
+    if (this.#pathsWithKeys?.size) this.#tryWrite(() => this.#world.store.put(this.#key + taskKeysSuffix, {}));
   }
 
   /**

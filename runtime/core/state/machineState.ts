@@ -3,6 +3,7 @@
  * also holds what XState lacks for timers, such as their retry counts.
  */
 import type { AnyActor, AnyActorRef, AnyEventObject, AnyMachineSnapshot } from 'xstate';
+import { groupBy } from '../../../protocol/groupBy.ts';
 import type { Clock } from '../../../timing/clock.ts';
 import { isMachine } from '../definition/machineNames.ts';
 import type { PersistedState, RetryState, TaskFailure } from '../machine/persistedState.ts';
@@ -75,13 +76,14 @@ export class MachineState {
   #captureChildren(root: AnyMachineSnapshot): readonly CapturedChild[] {
     const runningActors = runningActorsOf(this.#root);
     if (runningActors.length === 0 && Object.keys(root.children).length === 0) return noChildren;
+    const runningByParent = groupBy(runningActors, parentActorOf);
     const captureDescendants = (
       owner: AnyActorRef,
       { children }: AnyMachineSnapshot,
       parent?: CapturedChild,
     ): CapturedChild[] => {
       // XState lists all children of `spawnChild` without an `id` under one key, so only the last one is in `children`.
-      const unlistedChildren = runningActors.filter((actor) => parentActorOf(actor) === owner);
+      const unlistedChildren = runningByParent.get(owner) ?? [];
       const listedChildren = (Object.values(children) as (AnyActorRef | undefined)[]).filter(
         (actor) => actor !== undefined,
       );
@@ -100,12 +102,14 @@ export class MachineState {
     return captureDescendants(this.#root, root);
   }
 
-  /** Timers usually keep their order, so each search continues where the previous one ended. */
+  /** Timers usually keep their order, so the earlier ones are indexed only once that order is broken. */
   #captureDelays(previousDelays: readonly CapturedDelay[]): readonly CapturedDelay[] {
     let nextIndex = 0;
+    let indexBySend: ReadonlyMap<DelayedSend, number> | undefined;
     return delayedSendsOf(this.#root).map((send) => {
       if (previousDelays[nextIndex]?.send === send) return previousDelays[nextIndex++] as CapturedDelay;
-      const index = previousDelays.findIndex((delay) => delay.send === send);
+      indexBySend ??= new Map(previousDelays.map((delay, index) => [delay.send, index]));
+      const index = indexBySend.get(send) ?? -1;
       if (index >= 0) nextIndex = index + 1;
       return previousDelays[index] ?? this.#captureDelay(send);
     });

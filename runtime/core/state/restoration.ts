@@ -72,6 +72,8 @@ export interface RestorationHost {
   step(cause: DispatchCause, run: () => void): void;
   /** Runs a step after a delay, during which the actor handles events. */
   stepAfter(delayMs: number, cause: DispatchCause, run: () => void): void;
+  /** Runs functions that each take one step, in as few dispatches as possible. */
+  together(steps: readonly (() => void)[]): void;
   /** Called for a new child that continues the invocation of a placeholder. */
   onReinvoked(child: AnyActorRef): void;
   /** Called for an interrupted task that must not run again, and whose machine has no handler for the error. */
@@ -226,15 +228,16 @@ export class Restoration {
     );
     for (const child of work)
       if (child.stored.hasFailed === true || !this.#isSafeToStart(child)) this.#reportInterruption(child, host);
+    const restarts: (() => void)[] = [];
     for (const child of work.filter((candidate) => this.#isStillActive(candidate))) {
-      const waitMs = this.#mayRestart(child)
-        ? retryDelayMs(child.stored.retry, nowMs, this.#stateToRestore.backoff)
-        : 0;
+      const waitMs = retryDelayMs(child.stored.retry, nowMs, this.#stateToRestore.backoff);
       const cause = { target: child.actor, step: 'restart' } as const;
       const restart = (): void => this.#restart(child, host);
-      if (waitMs === 0) host.step(cause, restart);
+      if (!this.#mayRestart(child)) host.step(cause, restart);
+      else if (waitMs === 0) restarts.push(() => host.step(cause, restart));
       else host.stepAfter(waitMs, cause, restart);
     }
+    host.together(restarts);
   }
 
   #isSafeToStart(child: RestoredChild): boolean {

@@ -3,6 +3,7 @@
  * serialises the timers and the tree of children, and replaces live actor refs with their paths.
  */
 import type { AnyActor, AnyActorRef, AnyEventObject, AnyMachineSnapshot } from 'xstate';
+import { groupBy } from '../../../protocol/groupBy.ts';
 import type { Clock } from '../../../timing/clock.ts';
 import { hasEventlessTransitions, isMachine } from '../definition/machineNames.ts';
 import type { StoredContext } from '../evolution/contextFields.ts';
@@ -60,6 +61,9 @@ export class StateWriter {
   readonly #captured: CapturedState;
   readonly #options: WriterOptions;
   readonly #childrenByActor: ReadonlyMap<AnyActorRef, CapturedChild>;
+  readonly #childrenByParent: ReadonlyMap<CapturedChild | undefined, readonly CapturedChild[]>;
+  /** Only child machines need this index. */
+  #delaysBySource: ReadonlyMap<AnyActorRef, readonly CapturedDelay[]> | undefined;
   /** The children that a stored value refers to. */
   readonly #referencedChildren = new Set<CapturedChild>();
 
@@ -68,6 +72,7 @@ export class StateWriter {
     this.#captured = captured;
     this.#options = options;
     this.#childrenByActor = new Map(captured.children.map((child) => [child.actor, child]));
+    this.#childrenByParent = groupBy(captured.children, ({ parent }) => parent);
   }
 
   write(clock: Clock): PersistedState {
@@ -136,7 +141,7 @@ export class StateWriter {
 
   /** Serialises the children of one machine, which is the root if `parent` is undefined. */
   #serializeChildren(parent: CapturedChild | undefined): Record<'running' | 'finished', readonly PersistedChild[]> {
-    const children = this.#captured.children.filter((child) => child.parent === parent);
+    const children = this.#childrenByParent.get(parent) ?? [];
     const activeChildren = children.filter(isActive).map((child) => ({
       ...this.#addChildMetadata(child, this.#serializeRunningChild(child)),
       ...retryField(findRecord(child.actor)?.retry),
@@ -216,7 +221,8 @@ export class StateWriter {
     if (!isMachine(logic)) return { ...identity, snapshot, ...(resumesFromSnapshot && { isPassive: true }) };
     const { running, finished } = this.#serializeChildren(child);
     const children = [...running, ...finished];
-    const timers = this.#captured.delayed.flatMap(({ send }) => (send.source === actor ? send : []));
+    this.#delaysBySource ??= groupBy(this.#captured.delayed, ({ send }) => send.source);
+    const timers = this.#delaysBySource.get(actor)?.map(({ send }) => send);
     const spent = findCompletedWork(child.snapshot as AnyMachineSnapshot, timers, children);
     const fields = this.#options.except && childFieldsSignatureOf(logic, (snapshot as StoredContext).context);
     const signatures = fields && {

@@ -1,7 +1,7 @@
 <script lang="ts">
 /** Draws a supervision tree. Only the cards near the visible area are rendered, so its size does not matter. */
 import { untrack } from 'svelte';
-import { groupBy } from '../../chart/text.ts';
+import { listGroups } from '../../chart/text.ts';
 import { formatNumber } from '../text.ts';
 import BranchCard from './BranchCard.svelte';
 import type { Branch } from './branches.ts';
@@ -66,7 +66,7 @@ $effect(() => {
 const summaryOf = (hidden: readonly Branch[]): string => {
   const labelOf = ({ id, incident, status, state }: Branch): string =>
     incident ?? consequences.get(id) ?? (status === 'running' ? state || status : status);
-  const groups = groupBy(hidden, labelOf).toSorted((a, b) => b.length - a.length);
+  const groups = listGroups(hidden, labelOf).toSorted((a, b) => b.length - a.length);
   if (groups.length === 1 && hidden[0] !== undefined) return `all ${labelOf(hidden[0])}`;
   const parts = groups.slice(0, summaryGroupsMax).map((group) => `${formatNumber(group.length)} ${labelOf(group[0])}`);
   return `${parts.join(', ')}${groups.length > summaryGroupsMax ? ', …' : ''}`;
