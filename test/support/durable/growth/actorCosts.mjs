@@ -90,4 +90,4 @@ for (const type of ['machines', 'refs', 'timers', 'idempotentTasks', 'otherTasks
   const [small, large] = [await measure(type, 30), await measure(type, 300)];
   for (const name of Object.keys(small)) ratios[`${name} with ${type}`] = large[name] / small[name];
 }
-console.log(JSON.stringify(ratios));
+process.stdout.write(JSON.stringify(ratios));
