@@ -170,7 +170,8 @@ const startLog = async (
     savedSeq: newestEntry.seq,
     checkpoint: [watermarks.generationOf(names.checkpointSource), checkpointSeq],
     changedIndex: highestIndex,
-    deletedIndex: 0,
+    // A change feed's cursor may be older than a deletion in the old logs, if an earlier shard count is used again.
+    deletedIndex: highestIndex,
     changes: [],
   };
   const logSeq = await broker

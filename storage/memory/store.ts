@@ -5,7 +5,8 @@
 
 import { type CorruptionHandler, checkKey, decodeEntry, encodeEntry } from '../entries.ts';
 import { StoreError } from '../errors.ts';
-import type { Store, StoreValue } from '../store.ts';
+import type { ChangeList, Store, StoreValue } from '../store.ts';
+import { MemoryChangeList } from './changeList.ts';
 
 /** The contents of a store: encoded entries by key. */
 export type StoreImage = ReadonlyMap<string, Uint8Array>;
@@ -46,6 +47,7 @@ class MapStore implements MemoryStore {
   readonly #onEntries: MemoryStoreOptions['onEntries'];
   readonly #valueBytesMax: number | undefined;
   readonly #entries: Map<string, Uint8Array>;
+  readonly #changeLists = new Map<string, MemoryChangeList>();
   /** The entries that the last write replaced, by key. The value is undefined for a new key. */
   #lastReplacedEntries: ReadonlyMap<string, Uint8Array | undefined> = new Map();
   #bytesMax: number;
@@ -106,6 +108,12 @@ class MapStore implements MemoryStore {
     return [...this.#entries.keys()].filter((key) => key.startsWith(prefix)).sort();
   }
 
+  changeList(prefix: string): ChangeList {
+    const list = this.#changeLists.get(prefix) ?? new MemoryChangeList(prefix, this.#entries);
+    this.#changeLists.set(prefix, list);
+    return list;
+  }
+
   close(): void {
     this.#isOpen = false;
   }
@@ -140,6 +148,7 @@ class MapStore implements MemoryStore {
     if ([...changes].some(([key, entry]) => entry !== undefined || previousEntries.get(key) !== undefined))
       this.failure = undefined;
     for (const [key, entry] of changes) setOrDelete(this.#entries, key, entry);
+    for (const list of this.#changeLists.values()) for (const [key, entry] of changes) list.add(key, entry);
     this.#bytes = bytes;
     this.#lastReplacedEntries = previousEntries;
     this.#onEntries?.(changes);
