@@ -409,7 +409,7 @@ export class ActorRecord {
     this.#releaseObservations?.();
     this.outbox.onCommitted();
     this.letters.onCommitted();
-    return this.history?.onCommitted();
+    return this.history?.onCommitted(this.#options.onChange);
   }
 
   /** Delivers the committed outbox events and dead letters. */

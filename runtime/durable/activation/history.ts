@@ -6,6 +6,9 @@
  * at a time then move to a segment in the `HistoryLog`. A step holds only the context fields that changed. The first
  * step of a segment holds all fields, because earlier segments may have expired.
  *
+ * A busy actor moves a large step to a segment early, so that not every commit repeats it. The next steps still build on
+ * it, but only for a short time, by which the retention of segments is extended.
+ *
  * The steps of a burst that the record cannot hold go to segments before their commit. If that commit never happens,
  * the record does not count those steps, and the next ones reuse their numbers and replace them.
  *
@@ -50,7 +53,8 @@ export interface HistoryOptions {
   readonly definition: AnyDefinition;
   readonly sanitize: SanitizeHistory | undefined;
   readonly segments: HistoryLog;
-  readonly clock: Pick<Clock, 'now'>;
+  readonly historyMs: number;
+  readonly clock: Pick<Clock, 'now' | 'elapsed'>;
   readonly random: Pick<Random, 'bytes'>;
   /** The size limit of a record, which applies to a segment too. */
   readonly recordBytesMax: number;
@@ -62,6 +66,7 @@ export const historySuffix = '.past';
 const keyBytes = 32;
 /** Steps also move from the record to a segment once they reach this size. */
 const segmentBytesMax = 16_384;
+const largeStepBytesMin = 4_096;
 /** The record holds the newest steps up to this size. While only segments fail, half of it is kept. */
 const backlogBytesMax = 200_000;
 /** Tasks and timers can add steps during each write of segments, so a commit waits for only this many writes. */
@@ -69,6 +74,9 @@ const writesPerCommitMax = 3;
 /** Larger events and contexts are truncated. Live observers have the same limits (observers.ts). */
 const eventBytesMax = 16_384;
 const contextBytesMax = 65_536;
+
+/** How long steps may build on a context that has moved to a segment. */
+export const carryOverMsOf = (historyMs: number): number => Math.min(60_000, historyMs / 10);
 
 export class ActorHistory {
   /** Whether a step has been added since the last commit began. */
@@ -89,9 +97,13 @@ export class ActorHistory {
   }[] = [];
   /** The copy of each event from before its handler could change it. */
   readonly #receivedEvents = new WeakMap<AnyEventObject, Pick<Step, 'event' | 'exactEvent'>>();
-  /** The context of the last step. It is undefined before the first step of a segment. */
+  /** The context of the last step. */
   #lastContext: Fields | undefined;
   #lastChecksums: Fields = {};
+  /** The step with all fields on which the next one builds. It is undefined before the first step of a segment. */
+  #wholeStep: { readonly usableUntilMs: number; commitCount: number; hasMoved: boolean } | undefined;
+  /** Whether the record was loaded with steps, and has not been committed since. */
+  #hasLoadedSteps: boolean;
   #segmentWrite: Promise<void> | undefined;
   #writesSinceCommit = 0;
   /** Whether the last write of segments has failed. Commits then stop waiting for them, because the state has priority. */
@@ -112,6 +124,7 @@ export class ActorHistory {
     this.#encryptionKey = data?.key ?? options.random.bytes(keyBytes);
     this.#nextStepNumber = data?.next ?? 1;
     this.#steps = data?.steps ?? [];
+    this.#hasLoadedSteps = this.#steps.length > 0;
   }
 
   serialize(): SerializedHistory {
@@ -163,14 +176,37 @@ export class ActorHistory {
   /**
    * Called after each commit. It writes a segment if one is due, and the next commit omits those steps from the record.
    * Returns a promise if the record lacks some of its steps, so that their senders wait for that write.
+   * @param onChange requests another commit
    */
-  onCommitted(): Promise<void> | undefined {
+  onCommitted(onChange: () => void): Promise<void> | undefined {
+    const hadLoadedSteps = this.#hasLoadedSteps;
+    this.#hasLoadedSteps = false;
     this.#writesSinceCommit = 0;
     this.#recordBytesMax = backlogBytesMax;
     const write = () => this.#writeSegments(backlogBytesMax / 2);
     if (this.#lacksSteps) return this.#segmentWrite?.then(write) ?? write();
-    if (this.#segmentWrite === undefined && hasEnoughStepsForSegment(this.#steps)) void write();
+    if (this.#segmentWrite !== undefined) return undefined;
+    if (!hasEnoughStepsForSegment(this.#steps)) this.#moveLargeStep();
+    else
+      void write().then(() => {
+        // An actor that commits once in each activation would otherwise never shed its steps.
+        if (!hadLoadedSteps || this.#isFailing) return;
+        this.isChanged = true;
+        onChange();
+      });
     return undefined;
+  }
+
+  /** The extra segment pays off only if several more commits are likely to follow while steps may build on it. */
+  #moveLargeStep(): void {
+    const { clock, historyMs } = this.#options;
+    const wholeStep = this.#wholeStep;
+    if (wholeStep === undefined || wholeStep.hasMoved || ++wholeStep.commitCount < 2) return;
+    const isBusy = wholeStep.usableUntilMs - clock.elapsed() > 0.75 * carryOverMsOf(historyMs);
+    if (!isBusy || this.#steps.every(({ length }) => length < largeStepBytesMin)) return;
+    void this.#writeSegments(Number.POSITIVE_INFINITY);
+    wholeStep.hasMoved = true;
+    this.#wholeStep = wholeStep;
   }
 
   /** @param keptBytesMax how many bytes of steps stay for the next attempt if this one fails */
@@ -182,7 +218,7 @@ export class ActorHistory {
       const ciphertext = aesGcmSeal(this.#encryptionKey, nonce, encodeCbor(group), emptyAssociatedData);
       return segments.add(this.#token, concatBytes(nonce, ciphertext));
     };
-    this.#lastContext = undefined;
+    this.#wholeStep = undefined;
     this.#segmentWrite = Promise.all(splitBySize(steps, Math.min(backlogBytesMax, recordBytesMax / 2)).map(add))
       .then(
         () => {
@@ -240,16 +276,20 @@ export class ActorHistory {
       ...(view && this.#diffState(view)),
     };
     const exact = { ...(exactEvent && { exactEvent }), ...(exactFields && { exactFields }) };
-    this.#steps.push(encodeCbor({ ...JSON.parse(JSON.stringify(jsonFields)), ...exact }));
+    // The copy keeps a step from retaining its whole slab.
+    const plainBytes = encodeIfPlain({ ...jsonFields, ...exact })?.slice();
+    this.#steps.push(plainBytes ?? encodeCbor({ ...JSON.parse(JSON.stringify(jsonFields)), ...exact }));
     this.isChanged = true;
   }
 
   /** Returns a step's state and its context changes, and makes this context the base for the next step. */
   #diffState({ context, status, tags, value }: MachineView): Partial<Step> {
-    const { definition } = this.#options;
+    const { definition, clock, historyMs } = this.#options;
     const { except = [] } = definition.durable ?? {};
     const currentContext = (context ?? {}) as Fields;
-    const previous = this.#lastContext;
+    if (this.#wholeStep?.hasMoved && clock.elapsed() > this.#wholeStep.usableUntilMs) this.#wholeStep = undefined;
+    const previous = this.#wholeStep && this.#lastContext;
+    this.#wholeStep ??= { usableUntilMs: clock.elapsed() + carryOverMsOf(historyMs), commitCount: 0, hasMoved: false };
     const previousChecksums = this.#lastChecksums;
     const storedFields = Object.entries(currentContext).filter(([field]) => !except.includes(field));
     this.#lastContext = { ...currentContext };
@@ -286,8 +326,8 @@ const copyFields = (fields: Fields, limit: number): { plain: Fields; exact?: Uin
   const plain = value as Fields;
   if (isCut) return { plain, isCut };
   const exactFields = Object.keys(plain ?? {}).flatMap((name) => {
-    // Fast path: most fields are short strings and numbers, whose plain copy is already exact.
-    if (plain[name] === fields[name] && isUnchangedByEncoding(fields[name])) return [];
+    // Fast path: most fields are plain data, whose copy is already exact.
+    if (isExactCopy(plain[name], fields[name])) return [];
     const entry = { [name]: fields[name] };
     if (!isStorable(entry) || !Object.hasOwn(fields, name)) return [];
     const encoded = withoutCredentials(encodeValue(entry, name));
@@ -307,7 +347,10 @@ const checksumOf = (value: unknown): number | undefined => {
   return isStorable(storable) ? crcOf(encodeCbor(encodeValue(storable, ''))) : undefined;
 };
 
-const isUnchangedByEncoding = (value: unknown): boolean => value !== undefined && encodeValue(value, '') === value;
+const isExactCopy = (copy: unknown, value: unknown): boolean => {
+  const bytes = encodeIfPlain(value);
+  return bytes !== undefined && (copy === value || isDeepStrictEqual(bytes, encodeIfPlain(copy)));
+};
 
 /**
  * Redacts recognisable credentials in all strings, because a history retains values after the state has dropped them.

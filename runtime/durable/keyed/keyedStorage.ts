@@ -8,6 +8,7 @@ import { createLocalActorStorage } from '../../../storage/embedded/actorStorage.
 import { retry } from '../../../storage/retry.ts';
 import type { RuntimeWorld } from '../../core/runtimeWorld.ts';
 import { hasBroker } from '../../world/world.ts';
+import { carryOverMsOf } from '../activation/history.ts';
 import { eventTimeoutMs } from '../activation/retryBudget.ts';
 import { type StorageMonitor, withBroker } from '../openStorage.ts';
 import { legacyServiceSignature } from './compat.ts';
@@ -25,14 +26,18 @@ interface StorageClient<T> {
   readonly join: (storage: ActorStorage, storageId: string) => Promise<T>;
 }
 
+/** A segment must outlast the later steps that build on it. */
+const retentionMsOf = ({ historyMs }: KeyedSettings) => historyMs && historyMs + carryOverMsOf(historyMs);
+
 export const openKeyedStorage = <T>(settings: KeyedSettings, client: StorageClient<T>): Promise<T> => {
   const { id, world, monitor, join } = client;
   if (hasBroker(world))
     return withBroker(world, (broker) => openSharedStorage(broker, settings, client), client.isWanted);
   const { store, clock, random, log } = world;
-  const { definition, historyMs, runsHere } = settings;
+  const { definition, runsHere } = settings;
   if (!runsHere) log.warn('runs_here_ignored', { unit: id });
   migrateLegacyTokens(store, definition.name);
+  const historyMs = retentionMsOf(settings);
   const options = { store, clock, random, name: definition.name, historyMs, reporter: monitor };
   return join(createLocalActorStorage(options), `local:${id}`);
 };
@@ -40,7 +45,7 @@ export const openKeyedStorage = <T>(settings: KeyedSettings, client: StorageClie
 const openSharedStorage = async <T>(broker: Broker, settings: KeyedSettings, client: StorageClient<T>): Promise<T> => {
   const { world, monitor, isWanted, join } = client;
   const { clock, random, bus } = world;
-  const { historyMs } = settings;
+  const historyMs = retentionMsOf(settings);
   const { checkIsRestored, createSharedActorStorage } = await import('../../../storage/distributed/actorStorage.ts');
   const retryOnTimeout = <R>(open: () => Promise<R>): Promise<R> =>
     retry(open, {

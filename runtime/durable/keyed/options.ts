@@ -32,7 +32,7 @@ export interface KeyedOptions<M extends AnyStateMachine = AnyStateMachine> exten
   readonly keepMs?: number;
   /**
    * How long each event and its resulting state are retained for `system.history`, in milliseconds. By default there is no
-   * history. A history adds about 20 KB and a copy of the context to each actor's record.
+   * history. A history adds up to about 20 KB to each actor's record, and a copy of the context unless the actor is busy.
    */
   readonly historyMs?: number;
   /** Transforms an event or a context before it enters the history, for example to remove secrets. */
