@@ -24,6 +24,7 @@ const collectIdempotencyKeys = (state: PersistedState): TaskKeys =>
 
 /** A child without a snapshot restarts from scratch, so it may have any task inside it. */
 const isInRestartedChild = (children: ReadonlyMap<string, PersistedChild>, path: string): boolean =>
+  path.includes('/') &&
   [...path.matchAll(/\//g)].some(({ index }) => {
     const ancestor = children.get(path.slice(0, index));
     return ancestor !== undefined && ancestor.snapshot === undefined;

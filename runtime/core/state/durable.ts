@@ -56,8 +56,12 @@ export interface StagingStore extends Store {
    * @param bytesMax an upper bound of the value's size in CBOR
    */
   stage(key: string, value: StoreValue, bytesMax: number): void;
-  /** Validates and serialises the machine's state in one pass. If it returns false, the caller must copy and `stage` it. */
-  putPlainState(entry: StateEntry): boolean;
+  /**
+   * Validates and serialises the machine's state in one pass. If it returns false, it has stored nothing, and the caller
+   * must copy and `stage` the state.
+   * @param taskKeys changed idempotency keys, which are stored together with the state
+   */
+  putPlainState(entry: StateEntry, taskKeys?: TaskKeys): boolean;
   /** The store supplies this, so that an actor in a thread or process need not load the encoder. */
   readonly measure: Measure;
 }
@@ -114,10 +118,11 @@ export class DurableState {
   /** Lets `isochron check` find the definition of an actor that runs under another child name. */
   readonly #nameField: { readonly definition: string } | undefined;
   #isStoreFailing = false;
-  /** The entries to write together with the state of the current dispatch, such as schedules and idempotency keys. */
+  /** The entries to write together with the state of the current dispatch, such as schedules. */
   #stagedEntries: Readonly<Record<string, StoreValue>> | undefined;
-  /** The paths of the tasks that have an idempotency key, so that a save need not read the keys. */
-  #pathsWithKeys: Set<string> | undefined;
+  /** The idempotency keys by task path. Most actors have none, and need no map. */
+  #taskKeys: Map<string, string> | undefined;
+  #hasStagedKeys = false;
   /** The deferred events to write together with the next state. */
   #stagedDeferredEvents: readonly StoreValue[] | undefined;
 
@@ -136,14 +141,15 @@ export class DurableState {
   load(): PersistedState | undefined {
     const { log, store } = this.#world;
     const keys = store.get(this.#key + taskKeysSuffix) as TaskKeys | undefined;
-    this.#pathsWithKeys = keys && new Set(Object.keys(keys));
+    this.#taskKeys = keys && new Map(Object.entries(keys));
     const { state, findings } = this.#read(keys);
     const blocker = findBlockingFinding(findings);
     if (blocker !== undefined) return this.#replaceIncompatibleState(blocker);
     for (const { why: reason } of findings)
       if (isFirstReport(this.#definition, reason)) log.warn('state_mismatch', { why: reason });
     const currentKeys = state && keys && currentIdempotencyKeys(state, keys);
-    if (currentKeys !== undefined && !isDeepStrictEqual(currentKeys, { ...keys })) this.#stageKeys(currentKeys);
+    this.#hasStagedKeys = currentKeys !== undefined && !isDeepStrictEqual(currentKeys, { ...keys });
+    if (currentKeys !== undefined) this.#taskKeys = new Map(Object.entries(currentKeys));
     return this.#recoverSetAsideState(state) ?? state;
   }
 
@@ -256,13 +262,14 @@ export class DurableState {
     const { version } = this.#options;
     const retainedState = this.#withoutUnstoredFields(state);
     const { store } = this.#world;
-    if (this.#pathsWithKeys?.size)
-      for (const path of findEndedTasks(state, [...this.#pathsWithKeys])) this.setIdempotencyKey(path, undefined);
+    if (this.#taskKeys?.size)
+      for (const path of findEndedTasks(state, [...this.#taskKeys.keys()])) this.setIdempotencyKey(path, undefined);
     const isStored =
       (this.#stagedDeferredEvents ?? this.#stagedEntries) === undefined &&
       isStaging(store) &&
-      store.putPlainState({ version, state: retainedState, ...this.#nameField });
+      store.putPlainState({ version, state: retainedState, ...this.#nameField }, this.#stagedKeys);
     this.isStateUnwritten = false;
+    this.#hasStagedKeys &&= !isStored;
     if (isStored) return;
     const measure = isStaging(store) ? store.measure : undefined;
     const { value, bytesMax } = this.#copyState(retainedState, (copied) => copyStateReusingTimers(copied, measure));
@@ -298,37 +305,42 @@ export class DurableState {
 
   /** Writes the staged entries of a dispatch that has left the state unchanged. */
   flushStaged(): void {
-    const [firstEntry] = this.#stagedEntries === undefined ? [] : Object.entries(this.#stagedEntries);
+    const stagedEntries = this.#allStagedEntries;
+    const [firstEntry] = stagedEntries === undefined ? [] : Object.entries(stagedEntries);
     if (firstEntry !== undefined) this.#put(...firstEntry);
   }
 
   /** Drops the staged entries of a dispatch that has failed. */
   discardStaged(): void {
     this.#stagedEntries = undefined;
+    if (this.#hasStagedKeys) this.#taskKeys = this.#readTaskKeys();
+    this.#hasStagedKeys = false;
+  }
+
+  get #stagedKeys(): TaskKeys | undefined {
+    return this.#hasStagedKeys ? Object.fromEntries(this.idempotencyKeys) : undefined;
+  }
+
+  get #allStagedEntries(): Readonly<Record<string, StoreValue>> | undefined {
+    const keys = this.#stagedKeys;
+    return keys === undefined ? this.#stagedEntries : { ...this.#stagedEntries, [this.#key + taskKeysSuffix]: keys };
+  }
+
+  #readTaskKeys(): Map<string, string> {
+    return new Map(Object.entries((this.#world.store.get(this.#key + taskKeysSuffix) ?? {}) as TaskKeys));
   }
 
   /** The idempotency keys of tasks, by task path. */
-  get idempotencyKeys(): TaskKeys {
-    const key = this.#key + taskKeysSuffix;
-    return (this.#stagedEntries?.[key] ?? this.#world.store.get(key) ?? {}) as TaskKeys;
+  get idempotencyKeys(): Map<string, string> {
+    this.#taskKeys ??= this.#readTaskKeys();
+    return this.#taskKeys;
   }
 
-  /** Sets or removes a task's key. The staged keys are changed in place, because one event may start many tasks. */
+  /** Sets or removes a task's key, which is stored with the next state. */
   setIdempotencyKey(path: string, key: string | undefined): void {
-    if (key === undefined && this.#pathsWithKeys?.has(path) !== true) return;
-    if (this.#stagedEntries?.[this.#key + taskKeysSuffix] === undefined) this.#stageKeys(this.idempotencyKeys);
-    if (key === undefined) {
-      Reflect.deleteProperty(this.idempotencyKeys, path);
-      this.#pathsWithKeys?.delete(path);
-    } else {
-      Object.defineProperty(this.idempotencyKeys, path, { value: key, enumerable: true, configurable: true });
-      this.#pathsWithKeys?.add(path);
-    }
-  }
-
-  #stageKeys(keys: TaskKeys): void {
-    this.#pathsWithKeys = new Set(Object.keys(keys));
-    this.stage({ [this.#key + taskKeysSuffix]: { ...keys } });
+    if (key === undefined && this.#taskKeys?.delete(path) !== true) return;
+    if (key !== undefined) this.idempotencyKeys.set(path, key);
+    this.#hasStagedKeys = true;
   }
 
   /**
@@ -387,7 +399,7 @@ export class DurableState {
     const { store } = this.#world;
     const deferredEvents = this.#stagedDeferredEvents;
     // An event is deferred in the middle of a dispatch, whose other entries must wait for its state.
-    const stagedEntries = key === this.#deferredKey ? undefined : this.#stagedEntries;
+    const stagedEntries = key === this.#deferredKey ? undefined : this.#allStagedEntries;
     try {
       if ((deferredEvents ?? stagedEntries) !== undefined)
         store.putAll({
@@ -398,7 +410,7 @@ export class DurableState {
       else if (isStaging(store)) store.stage(key, entry, bytesMax);
       else store.put(key, entry);
       this.#stagedDeferredEvents = undefined;
-      if (stagedEntries !== undefined) this.#stagedEntries = undefined;
+      if (stagedEntries !== undefined) [this.#stagedEntries, this.#hasStagedKeys] = [undefined, false];
     } catch (error) {
       if (error instanceof StoreError && error.code === 'STORE_INVALID')
         throw this.#unstorableError(String(error.details.problem ?? error.message));
@@ -413,7 +425,8 @@ export class DurableState {
   forget(): void {
     this.#tryWrite(() => this.#world.store.delete(this.#key));
     // The empty entry stays, because it reveals that a run has finished (`markFinishedRun`).
-    if (this.#pathsWithKeys?.size) this.#tryWrite(() => this.#world.store.put(this.#key + taskKeysSuffix, {}));
+    if (this.#taskKeys?.size || this.#hasStagedKeys)
+      this.#tryWrite(() => this.#world.store.put(this.#key + taskKeysSuffix, {}));
   }
 
   /**

@@ -19,11 +19,13 @@ import {
 import { StoreError } from '../../../storage/errors.ts';
 import type { StoreValue } from '../../../storage/store.ts';
 import type { StateEntry } from '../../core/evolution/matchStored.ts';
+import { type TaskKeys, taskKeysSuffix } from '../../core/evolution/taskKeys.ts';
 import type { StagingStore } from '../../core/state/durable.ts';
 import { RecordTooLargeError } from '../record.ts';
 
 /** An encoded entry, or a value that has not been serialised yet with an upper bound of its size. */
 type Entry = Uint8Array | { readonly staged: StoreValue; readonly length: number };
+type NamedEntry = readonly [name: string, encoded: Uint8Array];
 
 /** The space that the entries share with the other parts of their record. */
 export interface RecordSpace {
@@ -49,6 +51,8 @@ export class ActorStore implements StagingStore {
   readonly #onWrite: () => void;
   readonly #bytesMax: number;
   readonly #space: RecordSpace | undefined;
+  /** It is kept, because a new string would have to be hashed again. */
+  #taskKeysName: string | undefined;
   #hasUncommittedState = false;
   /**
    * False once a state has failed the fast path for plain data, for example because it holds a `Date`. Later states
@@ -100,15 +104,20 @@ export class ActorStore implements StagingStore {
   }
 
   /** The fast path for a state of plain data. Returns false if it does not apply, and the caller must use `stage`. */
-  putPlainState(entry: StateEntry): boolean {
-    if (this.#hasUncommittedState || !this.#canUseFastEncoding) return false;
+  putPlainState(entry: StateEntry, taskKeys?: TaskKeys): boolean {
+    // A state that is written together with other entries cannot be staged, so it gains nothing from a copy.
+    if ((this.#hasUncommittedState && taskKeys === undefined) || !this.#canUseFastEncoding) return false;
     // Leave a new key or a closed store to the slow path, `stage`, which validates the key and throws the right error.
     const name = this.#recordKey;
     if (!this.#isOpen || !this.#entries.has(name)) return false;
     const encoded = encodeEntryIfPlain(name, entry, this.#bytesMax);
     this.#canUseFastEncoding = encoded !== undefined;
     if (encoded === undefined) return false;
-    this.#set(name, encoded);
+    if (taskKeys === undefined) this.#set(name, encoded);
+    else {
+      this.#taskKeysName ??= name + taskKeysSuffix;
+      this.#setAll([[name, encoded], this.#encode(this.#taskKeysName, taskKeys)]);
+    }
     this.#hasUncommittedState = true;
     this.#onWrite();
     return true;
@@ -129,15 +138,19 @@ export class ActorStore implements StagingStore {
   }
 
   putAll(values: Readonly<Record<string, StoreValue>>): void {
-    const entries = Object.entries(values).map(([key, value]) => {
-      const name = this.#toValidatedRecordKey(key);
-      return [name, encodeEntry(this.#id, name, value, this.#bytesMax)] as const;
-    });
+    this.#setAll(Object.entries(values).map(([key, value]) => this.#encode(this.#toValidatedRecordKey(key), value)));
+    this.#onWrite();
+  }
+
+  #encode(name: string, value: StoreValue): NamedEntry {
+    return [name, encodeEntry(this.#id, name, value, this.#bytesMax)];
+  }
+
+  #setAll(entries: readonly NamedEntry[]): void {
     this.checkSpace(
       entries.reduce((sum, [name, { length }]) => sum + length - (this.#encodeEntry(name)?.length ?? 0), 0),
     );
     for (const [name, entry] of entries) this.#entries.set(name, entry);
-    this.#onWrite();
   }
 
   delete(key: string): void {

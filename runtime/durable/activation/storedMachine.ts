@@ -93,7 +93,7 @@ export class StoredMachine {
       get: (key) => store.get(key),
       put: (key, value) => this.#put(key, value, undefined),
       stage: (key, value, bytesMax) => this.#put(key, value, bytesMax),
-      putPlainState: (entry) => this.#putPlainState(entry),
+      putPlainState: (entry, taskKeys) => this.#putPlainState(entry, taskKeys),
       measure: store.measure,
       putAll: (entries) => this.#putAll(entries),
       delete: (key) => store.delete(key),
@@ -219,10 +219,10 @@ export class StoredMachine {
     if (state !== undefined) this.#onStateSaved(dueMs, undefined);
   }
 
-  #putPlainState(entry: StateEntry): boolean {
+  #putPlainState(entry: StateEntry, taskKeys: TaskKeys | undefined): boolean {
     const dueMs = this.#dueMsOf(entry.state);
     if (dueMs !== undefined) this.#adjustForClockJump();
-    const isStored = this.#record.store.putPlainState(entry);
+    const isStored = this.#record.store.putPlainState(entry, taskKeys);
     if (isStored) this.#onStateSaved(dueMs, entry.state.context);
     return isStored;
   }
