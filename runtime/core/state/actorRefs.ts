@@ -71,9 +71,18 @@ const deepReplace = <T>(root: T, replace: (value: object) => object | undefined)
   return visit(root) as T;
 };
 
+/** Whether a value is certainly a tree of plain data. This is several times as fast as `deepReplace`. */
+const isPlainTree = (value: unknown, budget = { items: itemsMax }, depth = 0): boolean => {
+  if (typeof value !== 'object' || value === null) return true;
+  const parts = Array.isArray(value) ? value : isPlainObject(value) && !isActorRef(value) && Object.values(value);
+  if (!parts || depth > searchDepthMax) return false;
+  budget.items -= parts.length;
+  return budget.items > 0 && parts.every((part) => isPlainTree(part, budget, depth + 1));
+};
+
 /** Replaces live refs. A ref for which `store` returns undefined stays, and makes the value unstorable. */
 export const serializeRefs = <T>(value: T, store: (ref: AnyActorRef) => StoredRef | undefined): T =>
-  deepReplace(value, (object) => (isActorRef(object) ? store(object) : undefined));
+  isPlainTree(value) ? value : deepReplace(value, (object) => (isActorRef(object) ? store(object) : undefined));
 
 /** Reduces each actor ref to its id, so that the value can be sent to another process. */
 export const withoutLiveRefs = <T>(value: T): T => serializeRefs(value, (ref) => toStoredRef(ref));
