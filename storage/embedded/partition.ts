@@ -184,7 +184,7 @@ export class LocalPartition implements Partition, Placement {
 
   #onCommitted(changes: readonly RecordChange[]): void {
     for (const { token, data, dueMs } of changes) {
-      if (dueMs === undefined) this.#dueEntries.onCleared(token);
+      this.#dueEntries.onCommitted(token, dueMs);
       this.records.onCommitted(token, data);
     }
   }
