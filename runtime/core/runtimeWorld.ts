@@ -12,14 +12,17 @@ import type { FactBoard } from './messaging/facts.ts';
 import type { Notices } from './messaging/notices.ts';
 
 /** Receives every dispatch of an instance and every event that its machine emits. It must not throw. */
-export type Observer = (
+export type Observer = ((
   event: AnyEventObject,
   snapshot: MachineView,
   taken: readonly TakenTransition[],
   isEmitted?: boolean,
   /** The event whose dispatch caused this observation, as its sender passed it. Only a singleton reports it. */
   sentEvent?: AnyEventObject,
-) => void;
+) => void) & {
+  /** Whether it may receive a `lazyView`, because it rarely needs more than the state value. */
+  readonly acceptsLazyView?: boolean;
+};
 
 /** Publishes a keyed actor's steps. The promise resolves once they are committed, with the version of its state. */
 export type Viewer = (committed: Promise<{ steps: readonly Parameters<Observer>[]; version: number }>) => void;

@@ -6,6 +6,7 @@ import { DeadlineError } from '../../timing/waiting.ts';
 import { stateNodesOf } from '../core/definition/machineNames.ts';
 import type { RequestOptions, RequestOutcome } from '../core/definition/replies.ts';
 import { toSynchronous } from '../core/definition/synchronous.ts';
+import { wholeView } from '../core/machine/lazyView.ts';
 import { type MachineView, publicView, type View } from '../core/machine/view.ts';
 import type { KeyedActorTarget } from '../core/messaging/keyedActors.ts';
 import { checkRequest, requestKeyedActor, withView } from '../durable/requests.ts';
@@ -53,7 +54,7 @@ const requestWithTimeout = async (
     const outcome = await requestKeyedActor(target, event, options);
     if (outcome.outcome !== 'handled' || isTargetState === undefined || signal.aborted) return outcome;
     const view = check(outcome.view as unknown as MachineView) ?? (await waitFor(tree, id, check, signal));
-    return withView({ ...outcome }, () => view);
+    return withView({ ...outcome }, () => wholeView(view));
   };
   const result = withTimeout(tree.clock, `the request to '${id}'`, { withinMs }, matchView, sendAndWait);
   if (until !== undefined) target.actors.finishBeforeStop(result, target);
@@ -66,7 +67,7 @@ const requestWithTimeout = async (
     const hasTimedOut = error instanceof DeadlineError && !(error instanceof StalledClockError);
     if (!hasTimedOut && !hasStopped) throw error;
     const view = lastView;
-    return view === undefined ? { outcome: 'unknown' } : withView({ outcome: 'unknown' }, () => view);
+    return view === undefined ? { outcome: 'unknown' } : withView({ outcome: 'unknown' }, () => wholeView(view));
   }
 };
 

@@ -72,6 +72,7 @@ export class Observers {
    */
   watch(id: string, observer: Observer, wantsEmitted = false): () => void {
     const watchers = this.#watchers.get(id) ?? new Set();
+    const { acceptsLazyView = false } = observer;
     let isWatching = true;
     let lastState: readonly unknown[] | undefined;
     const notify = guardListener(observer, (error) => {
@@ -83,7 +84,8 @@ export class Observers {
       if (isEmitted !== wantsEmitted || !isWatching) return;
       // A keyed actor's record is reported after every commit and restart, even if its state is the same. The version
       // alone does not identify a state, because it starts again when a key is reused.
-      const state = !isEmitted && snapshot.version ? [snapshot.version, snapshot.value, snapshot.context] : undefined;
+      const mayRepeat = !isEmitted && !acceptsLazyView && snapshot.version;
+      const state = mayRepeat ? [snapshot.version, snapshot.value, snapshot.context] : undefined;
       if (state !== undefined && isDeepStrictEqual(state, lastState)) return;
       lastState = state;
       notify(event, snapshot, taken, isEmitted, sentEvent);
@@ -95,7 +97,7 @@ export class Observers {
       this.#updateObservers(id);
     };
     this.#watchers.set(id, watchers);
-    watchers.add(guardedObserver);
+    watchers.add(Object.assign(guardedObserver, { acceptsLazyView }));
     if (wantsEmitted) this.#emittedEventObservers.add(guardedObserver);
     this.#updateObservers(id);
     return unwatch;
@@ -109,7 +111,7 @@ export class Observers {
   /** Returns one observer that fans out to all observers of a child. */
   observerOf(id: string): Observer | undefined {
     const observers = [...(this.#watchers.get(id) ?? [])];
-    if (observers.length === 0) return undefined;
+    if (observers.length <= 1) return observers[0];
     return (...observation) => {
       for (const observe of observers) observe(...observation);
     };

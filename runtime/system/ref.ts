@@ -2,6 +2,7 @@
 import type { AnyEventObject, AnyStateMachine, EmittedFrom, EventFromLogic } from 'xstate';
 import { toSynchronous } from '../core/definition/synchronous.ts';
 import { UnitStateError } from '../core/errors.ts';
+import { wholeView } from '../core/machine/lazyView.ts';
 import { type MachineView, publicView, type View } from '../core/machine/view.ts';
 import type { ActorRef, EmittedEvent, WaitOptions } from '../core/messaging/actorRef.ts';
 import { checkNoSendOptions, type SendResult } from '../core/messaging/mailbox.ts';
@@ -69,7 +70,7 @@ class TreeActorRef<M extends AnyStateMachine> implements ActorRef<M> {
   waitFor(predicate: (view: View<M>) => boolean, options?: WaitOptions): Promise<View<M>> {
     checkOptions('waitFor', options, optionTable.wait);
     const isMatch = toSynchronous('the predicate of `waitFor`', predicate);
-    const matchView = (view: MachineView) => (isMatch(publicView(view)) ? publicView<M>(view) : undefined);
+    const matchView = (view: MachineView) => (isMatch(publicView(view)) ? publicView<M>(wholeView(view)) : undefined);
     return withTimeout(this.#tree.clock, `waiting for '${this.id}'`, options, matchView, (check, signal) =>
       waitFor(this.#tree, this.id, check, signal),
     );

@@ -123,7 +123,7 @@ const idleTimeoutMs = 250;
 /** The retry delay for reading a keyed actor that crashes on start. It is long, because each read repeats the crash. */
 const startRetryMs = 10_000;
 
-/** Waits until `matchView` returns a value for the current or a later state, across restarts. */
+/** Waits until `matchView` returns a value for the current or a later state, across restarts. A view may be lazy. */
 export const waitFor = <T>(
   tree: RunningTree,
   id: string,
@@ -145,7 +145,7 @@ export const waitFor = <T>(
     const startIdleTimer = (reason: ExitReason): void => idleTimer.start(idleTimeoutMs, () => void failIfIdle(reason));
     const checkView = (view: MachineView): void => {
       wait.resolveIfMatched(() => matchView(view));
-      if (view.status === 'done' && tree.byKey(id) !== undefined)
+      if (!wait.isSettled && view.status === 'done' && tree.byKey(id) !== undefined)
         wait.fail(new ActorEndedError(id, { type: 'normal' }, currentStateSuffix(view)));
       if (!wait.isSettled && lastExit !== undefined) startIdleTimer(lastExit);
     };
@@ -180,8 +180,9 @@ export const waitFor = <T>(
       else if (tree.finalViewOf(id) !== undefined) recheck();
       else wait.fail(new ActorEndedError(id, notice.reason));
     };
+    const observer: Observer = (_event, view) => checkView(view);
     wait.addCleanups(
-      tree.watch(id, (_event, view) => checkView(view)),
+      tree.watch(id, Object.assign(observer, { acceptsLazyView: true })),
       tree.whenGone(recheck),
       notices.hear(id, onNotice),
       () => idleTimer.cancel(),

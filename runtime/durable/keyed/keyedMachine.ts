@@ -59,7 +59,7 @@ import type { HangWatchdog } from '../activation/hangWatch.ts';
 import { planRecovery, type Recovery } from '../activation/recovery.ts';
 import { catchUpRestartsMax, Restarts } from '../activation/restarts.ts';
 import { StoredMachine } from '../activation/storedMachine.ts';
-import { RecordTooLargeError, recordLimitOf, UnreadableRecordError } from '../record.ts';
+import { type RecordSnapshot, RecordTooLargeError, recordLimitOf, UnreadableRecordError } from '../record.ts';
 import { creationEvent, findRefusal } from './firstEvent.ts';
 import type { MachineRun, RunOwner } from './machineRun.ts';
 import type { KeyedSettings } from './options.ts';
@@ -352,6 +352,12 @@ export class KeyedMachine implements Runner, RunOwner, ChildHooks {
     const instance = this.#start();
     if (instance === undefined) throw new MachineStartError(id, describeExit(this.#lastExit ?? { type: 'shutdown' }));
     return instance.look();
+  }
+
+  /** Returns the state value of the running machine, unless the record holds no actor or an earlier state. */
+  runningValueOf({ version, remnant }: RecordSnapshot): unknown {
+    const isCurrent = this.record.exists && remnant === undefined && version === this.record.version;
+    return isCurrent ? this.#instance?.look().value : undefined;
   }
 
   /**

@@ -3,9 +3,12 @@ import type { RecordSource } from '../../../storage/actorStorage.ts';
 import type { FailureReporter } from '../../../storage/retry.ts';
 import type { StoreValue } from '../../../storage/store.ts';
 import type { AnyDefinition } from '../../core/definition/define.ts';
+import { deepCopy } from '../../core/machine/deepCopy.ts';
+import { lazyView } from '../../core/machine/lazyView.ts';
+import type { MachineView } from '../../core/machine/view.ts';
 import type { Observer } from '../../core/runtimeWorld.ts';
 import { EmittedEventCursor, emittedEventsKeySuffix } from '../activation/emittedEvents.ts';
-import { decodeRecord, type KeyedRecord } from '../record.ts';
+import { decodeRecord, type KeyedRecord, type RecordSnapshot } from '../record.ts';
 import { readRecordEntry, storedView } from './queries/storedActor.ts';
 
 interface WatchersOptions {
@@ -22,6 +25,8 @@ interface Watcher {
   cursor?: EmittedEventCursor | undefined;
   /** Resolves once the cursor has skipped the events that were emitted before the listener subscribed. */
   cursorReady?: Promise<void> | undefined;
+  /** The record that this process is writing. Its view is shown only once the store reports these very bytes. */
+  ownWrite?: { readonly data: Uint8Array; readonly view: MachineView } | undefined;
 }
 
 export class Watchers {
@@ -80,12 +85,38 @@ export class Watchers {
     watcher.cursorReady = cursorReady;
   }
 
+  /**
+   * Prepares the view of a record that this process is writing, so that a wait need not decode and match it.
+   * @param value the state value of the running machine whose state the record holds
+   */
+  noteWrite(token: string, data: Uint8Array, { key, version, done }: RecordSnapshot, value: unknown): void {
+    const watcher = this.#watchers.get(token);
+    if (watcher?.observer.acceptsLazyView !== true) return;
+    const viewOf = (record: KeyedRecord) => storedView(this.#options.definition, token, record) as MachineView;
+    if (done !== undefined)
+      watcher.ownWrite = {
+        data,
+        view: viewOf({ key, version, done: deepCopy(done) as typeof done, entries: {}, senders: {} }),
+      };
+    else if (value !== undefined) {
+      // A wait may keep the view for days, and the original bytes would retain their whole slab.
+      const copy = Buffer.from(data);
+      watcher.ownWrite = { data, view: lazyView(value, () => viewOf(decodeRecord(copy))) };
+    }
+  }
+
   #onRecordChanged(token: string, watcher: Watcher, data: Uint8Array): void {
     const { definition, reporter, onMissed } = this.#options;
     if (watcher.cursorReady !== undefined) {
       watcher.cursorReady
         .then(() => this.#watchers.get(token) === watcher && this.#onRecordChanged(token, watcher, data))
         .catch((error: unknown) => reporter.failed('watch', error));
+      return;
+    }
+    const ownView = watcher.ownWrite?.data === data ? watcher.ownWrite.view : undefined;
+    watcher.ownWrite = undefined;
+    if (ownView !== undefined && watcher.observer.acceptsLazyView) {
+      watcher.observer({ type: 'stored' }, ownView, []);
       return;
     }
     const record = decodeRecord(data);

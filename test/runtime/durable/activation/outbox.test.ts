@@ -314,6 +314,7 @@ test('an event sent on reaching the final state survives a crash later in the sa
       settings: { idleMs: 1_000 },
       poisonIsolator: new PoisonMessageIsolator(world.clock),
       hangWatch: new HangWatchdog('node/guest'),
+      watchers: { noteWrite: () => {} },
       deadLetters: { add: async () => {} },
       waits: new WaitMonitor(world, 'node/guest', 'guest'),
       senderStatusOf: () => 'done',
