@@ -102,7 +102,7 @@ export const monitoringCommands = [
       },
       {
         name: 'where',
-        summary: 'with --keyed: show only actors whose `durable.index` fields have these values',
+        summary: 'with --keyed: show only actors whose `durable.index` fields match these values or operators',
         value: text('json'),
       },
       { name: 'search', summary: 'with --keyed: show only keys that contain this text', value: text('text') },

@@ -1,4 +1,6 @@
 /** How the CLI and the web UI call `actor.keys`. */
+import { IsochronError } from '../errors.ts';
+import { isPlainObject } from '../valueTypes.ts';
 import type { VerbReply, VerbRequest } from '../verbs.ts';
 import { checkLaneFilter } from './lanes.ts';
 
@@ -9,6 +11,20 @@ type Reply = VerbReply<'actor.keys'>;
 const progressIntervalMs = 1_000;
 /** The timeout is long because a reply with details reads the records of a whole page. */
 const requestOptions = { timeoutMs: 15_000 };
+
+/** The operators of `where`, and those of common database clients, which must be refused. */
+const operatorPattern = /^(\$\w+|[gl]te?|eq|neq?|equals|not|in|notIn|between|like|contains|startsWith|endsWith)$/;
+
+export const looksLikeOperators = (value: unknown): boolean => {
+  const names = isPlainObject(value) ? Object.keys(value as object) : [];
+  return names.length > 0 && names.every((name) => operatorPattern.test(name));
+};
+
+/** @throws if the process has found nothing because it took operators for a value */
+const checkOperators = ({ where = {} }: Request, reply: Reply): Reply => {
+  if (reply.hasOperators || reply.total > 0 || !Object.values(where).some(looksLikeOperators)) return reply;
+  throw new IsochronError('REPLY_INVALID', 502, 'the process runs a release without query operators: upgrade it first');
+};
 
 /**
  * Lists keyed actors. A process reads all its records to answer its first query, so the request is repeated for as long
@@ -22,7 +38,7 @@ export const listKeysAfterScan = async (
 ): Promise<Reply> => {
   for (;;) {
     const reply = await send({ ...request, waitMs: progressIntervalMs }, requestOptions);
-    if (reply.scanning === undefined) return checkLaneFilter(request, reply);
+    if (reply.scanning === undefined) return checkOperators(request, checkLaneFilter(request, reply));
     onProgress(reply.scanning.read);
   }
 };

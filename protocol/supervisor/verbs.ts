@@ -590,7 +590,7 @@ export const supervisorMethods = {
       where: z
         .record(z.string(), z.unknown())
         .optional()
-        .describe('Returns only actors with these values in the fields listed in `durable.index`.'),
+        .describe('For each field of `durable.index`, a value or [operators](keyed.md#query-actors), such as `gt`.'),
       search: z.string().max(128).optional().describe('Returns only keys that contain this text, ignoring case.'),
       lane: laneSchema.optional(),
       work: z
@@ -611,6 +611,7 @@ export const supervisorMethods = {
       total: z.int().describe('Number of matching actors across all pages.'),
       keys: z.array(z.string()),
       lane: appliedLaneSchema,
+      hasOperators: z.boolean().optional().describe('Confirms a `where`. Release 0.10 has no operators, and omits it.'),
       next: z.string().optional().describe('An opaque cursor for `after`. It is missing on the last page.'),
       scanning: z
         .object({ read: z.int().describe('Number of records read so far.') })

@@ -307,7 +307,11 @@ const listKeys = async (
   const scanning = waitMs === undefined ? undefined : await storedActors.prepare({ letters }, waitMs);
   if (scanning !== undefined) return { total: 0, keys: [], scanning };
   const { actors, ...counts } = await storedActors.keys(query, { letters, withWork: work, withCounts: details });
-  const page = { ...counts, ...(query.lane !== undefined && { lane: query.lane }) };
+  const page = {
+    ...counts,
+    ...(query.lane !== undefined && { lane: query.lane }),
+    ...(query.where && { hasOperators: true }),
+  };
   const keys = actors.map(({ key }) => key);
   if (!details) return { ...page, keys };
   const { items = [], jobStates } = work ? await storedActors.listWork(actors) : {};

@@ -22,6 +22,17 @@ export const requireNoTasks = (actor: string, machine: AnyStateMachine): void =>
   );
 };
 
+/** @throws DefinitionError if `durable.index` lists a name by which no query could find an actor */
+export const requireIndexableFields = (actor: string, { config }: AnyStateMachine, index: readonly string[]): void => {
+  for (const name of index) {
+    if (typeof config.context === 'object' ? Object.hasOwn(config.context ?? {}, name) : !name.includes('.')) continue;
+    const problem = name.includes('.')
+      ? 'is a path. Only top-level fields can be indexed, so copy the value into one'
+      : `is not a field of the initial context. Correct the name, or list an optional field there as \`${name}: undefined\``;
+    throw new DefinitionError(actor, 'durable.index', `lists '${name}', which ${problem}`);
+  }
+};
+
 export const asyncActionError = (actor: string, field: string, name: string): DefinitionError =>
   new DefinitionError(
     actor,

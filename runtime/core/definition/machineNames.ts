@@ -88,6 +88,9 @@ export type CheckedKeys<Name extends string, ValidNames, Value> = {
 /** Whether `T` is `any`. `0 extends 1 & T` is true only in that case, because `1 & any` is `any`. */
 export type IsAny<T> = 0 extends 1 & T ? true : false;
 
+/** The fields of a context, including those that only some members of a union have. */
+export type FieldNameOf<Context> = Context extends unknown ? keyof Context & string : never;
+
 /** The tags of a machine; any string if it declares none. */
 export type TagOf<M> = IsAny<PartsOf<M>['tag']> extends true ? string : PartsOf<M>['tag'];
 

@@ -22,7 +22,7 @@ export type RestorePolicy = 'deadline' | 'remaining' | 'restart';
 const restorePolicies: readonly string[] = ['deadline', 'remaining', 'restart'] satisfies RestorePolicy[];
 
 /** How an actor's state is stored. */
-export interface DurableOptions {
+export interface DurableOptions<Field = string> {
   /**
    * The version of the context and the states, a positive integer. Raise it whenever stored states become incompatible.
    */
@@ -37,9 +37,10 @@ export interface DurableOptions {
   /** Context fields that are not stored, such as progress. After a restore, they have their initial values. */
   readonly except?: readonly string[];
   /**
-   * Context fields by which keyed actors can be queried, as in `system.keys(order, { where: { customer: 'Ann' } })`.
+   * Top-level context fields by which keyed actors can be queried with `where`. If the initial context is an object
+   * literal, it must list them.
    */
-  readonly index?: readonly string[];
+  readonly index?: readonly Field[];
   /**
    * What happens if the stored state is unusable. With `refuse`, the default, the actor does not start, and nothing is
    * changed. With `restart`, it starts from scratch.

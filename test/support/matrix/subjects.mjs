@@ -62,7 +62,7 @@ export const fieldRows = {
   'durable.migrate': { works: [(old) => old], refused: [{}] },
   'durable.renamed': { works: [{ shut: 'closed' }], refused: ['closed', { shut: 'gone' }, { open: 'closed' }] },
   'durable.except': { works: [[], ['scratch']], refused: ['scratch'] },
-  'durable.index': { works: [[], ['items']] },
+  'durable.index': { works: [[], ['items']], refused: [['items.length']] },
   'durable.unreadable': { works: ['restart', 'refuse'], refused: ['ignore'] },
   'durable.recover': { works: [(setAside) => setAside], refused: [true] },
   'restore.delays': { works: [{ '*': 'deadline' }, { '*': 'remaining' }], refused: [{ '*': 'never' }] },

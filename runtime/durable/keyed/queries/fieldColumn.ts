@@ -1,5 +1,6 @@
 /** One context field of `durable.index` for each indexed actor. The values are kept as CBOR, outside the heap. */
 import { isDeepStrictEqual } from 'node:util';
+import { looksLikeOperators } from '../../../../protocol/supervisor/keyListing.ts';
 import { CborItem } from '../../../../storage/cborItem.ts';
 import { encodePlain } from '../../../../storage/cborWriter.ts';
 import { ByteColumn } from '../../../../storage/offHeap/byteColumn.ts';
@@ -21,6 +22,8 @@ const tryEncode = (value: unknown): Uint8Array | undefined => {
 };
 
 export class FieldColumn implements RowValues {
+  /** Whether the field has held an object such as `{ gte: 1, lte: 5 }`, which `where` must still find by equality. */
+  holdsOperatorLikeObjects = false;
   readonly #values = new ByteColumn();
   /** The values that a migration has returned, but that cannot be encoded. */
   readonly #unstorableValues = new Map<number, unknown>();
@@ -44,6 +47,7 @@ export class FieldColumn implements RowValues {
     this.#values.set(row, bytes);
     if (bytes === undefined && value !== undefined) this.#unstorableValues.set(row, value);
     else this.#unstorableValues.delete(row);
+    this.holdsOperatorLikeObjects ||= looksLikeOperators(value);
     const typeId = this.#findType(value) ?? this.#types.push({ name: typeOf(value), count: 0 }) - 1;
     this.#countType(row, -1);
     this.#typeIds.set(row, typeId);

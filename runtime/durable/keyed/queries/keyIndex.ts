@@ -20,7 +20,7 @@ import { checkLane, isLaneRecord, laneOfToken, parseLaneKey } from '../laneKeys.
 import { ActorTable, type IndexedActor, type Order, type Position } from './actorTable.ts';
 import { decodeTimeCursor, encodeCursor } from './cursors.ts';
 import type { FieldColumn } from './fieldColumn.ts';
-import { warnAboutImpossibleFilters } from './impossibleFilters.ts';
+import { rowTestOf } from './fieldFilter.ts';
 import { isDetailedJobState, type JobIndex } from './jobIndex.ts';
 import { createListReader } from './storedActor.ts';
 
@@ -98,7 +98,7 @@ export class KeyIndex implements RecordVisitor {
   /**
    * @param keysWithLetter the actors that have a dead letter from their own timer, schedule or task. Only the filter
    * `abandoned` uses them, so the caller must mark them in the page.
-   * @throws DefinitionError if a field is not indexed, if neither the machine nor any stored actor has the state, or if
+   * @throws DefinitionError if `where` is invalid, if neither the machine nor any stored actor has the state, or if
    * the cursor belongs to another order
    */
   async find(query: KeysQuery, keysWithLetter: Iterable<string> = []): Promise<KeysPage> {
@@ -151,7 +151,7 @@ export class KeyIndex implements RecordVisitor {
   }
 
   async #match(query: KeysQuery, keysWithLetter: Iterable<string>): Promise<Matches> {
-    const { state, status, where = {} } = query;
+    const { state, status } = query;
     const table = this.#table;
     const jobTest = state !== undefined && isDetailedJobState(state) ? this.jobs?.matcherOf(state) : undefined;
     const rowTests = [...(jobTest ? [jobTest] : []), ...this.#rowTestsOf(query, keysWithLetter)];
@@ -167,7 +167,6 @@ export class KeyIndex implements RecordVisitor {
     let matches: Matches = { total, has: (row) => isWantedState[table.states.idAt(row)] === true };
     if (total > 0 && rowTests.length > 0) matches = await this.#narrow(matches, rowTests);
     if (matches.total === 0 && state !== undefined && jobTest === undefined) this.#checkState(state);
-    if (matches.total === 0) warnAboutImpossibleFilters(this.#definition.name, where, table.fields);
     return matches;
   }
 
@@ -177,7 +176,9 @@ export class KeyIndex implements RecordVisitor {
     keysWithLetter: Iterable<string>,
   ): readonly RowTest[] {
     const table = this.#table;
-    const tests = Object.entries(where).map(([field, expected]) => this.#indexedField(field).matcherOf(expected));
+    const tests = Object.entries(where).map(([field, condition]) =>
+      rowTestOf(this.#definition.name, `where.${field}`, condition, this.#indexedField(field)),
+    );
     if (abandoned !== undefined) {
       const rowsWithLetter = new Set(Array.from(keysWithLetter, (key) => this.#rowOfKey(key)));
       tests.push((row) => (table.states.get(row).hasAbandonedTask || rowsWithLetter.has(row)) === abandoned);
