@@ -10,7 +10,7 @@ import { sharedStreamPath, subscriptionsPerStreamMax } from '../../protocol/keye
 import { readEventStream } from './eventStream.ts';
 import { HttpError } from './responses.ts';
 import { isRetryableStatus } from './retry.ts';
-import { ReadQueue, readState } from './stateReads.ts';
+import { type ReadQueue, readState } from './stateReads.ts';
 import { type ActorAddress, actorPath, type Fetch, type FetchInit } from './transport.ts';
 
 export interface Subscriber extends ActorAddress {
@@ -26,6 +26,8 @@ export interface SessionOptions {
   readonly fetch: Fetch;
   /** The current subscribers. The session ignores those that have left, and removes those that are rejected. */
   readonly subscribers: Set<Subscriber>;
+  /** The sessions of a client share this queue, and with it the limit on parallel reads. */
+  readonly readQueue: ReadQueue;
   /** The kinds of stream that have worked for this client before. The session adds to them. */
   readonly workingStreamKinds: Set<'shared' | 'single'>;
   /** The number of sessions in a row that have failed. */
@@ -53,19 +55,21 @@ const isPermanentRejection = (error: unknown, hasConnectedBefore: boolean): erro
 };
 
 export class Session {
+  /** The subscribers with which the session started, including those that have left. */
+  readonly members: ReadonlySet<Subscriber>;
   readonly #options: SessionOptions;
   readonly #connections: AbortController[] = [];
   readonly #pendingSubscribers: Set<Subscriber>;
-  readonly #readQueue = new ReadQueue();
   /** The subscribers that are retried in the next session. */
   readonly #failedSubscribers = new Set<Subscriber>();
   #failure: HttpError | undefined;
   #isClosed = false;
 
-  constructor(options: SessionOptions) {
+  constructor(members: readonly Subscriber[], options: SessionOptions) {
+    this.members = new Set(members);
     this.#options = options;
-    this.#pendingSubscribers = new Set(options.subscribers);
-    const remainingSubscribers = [...options.subscribers];
+    this.#pendingSubscribers = new Set(members);
+    const remainingSubscribers = [...members];
     while (remainingSubscribers.length > 0)
       void this.#openSharedStream(remainingSubscribers.splice(0, subscriptionsPerStreamMax));
   }
@@ -74,13 +78,17 @@ export class Session {
     return this.#pendingSubscribers.size === 0;
   }
 
+  get isConnected(): boolean {
+    return this.isSettled && this.#failure === undefined;
+  }
+
   close(): void {
     this.#isClosed = true;
     for (const connection of this.#connections) connection.abort();
   }
 
   async #openSharedStream(subscribers: readonly Subscriber[]): Promise<void> {
-    const { workingStreamKinds } = this.#options;
+    const { workingStreamKinds, readQueue } = this.#options;
     const subscriptions = subscribers.map(({ actor, key, lastId }) => ({ actor, key, lastId }));
     const headers = { accept: eventStreamMimeType, 'content-type': 'application/json' };
     let errorCount = 0;
@@ -90,7 +98,7 @@ export class Session {
       const subscriber = subscribers[Number(index)];
       if (subscriber === undefined) return;
       if (type === 'state') this.#onState(subscriber, message);
-      if (type === 'changed') this.#readQueue.add(subscriber, () => this.#fetchChangedState(subscriber, message));
+      if (type === 'changed') readQueue.add(subscriber, () => this.#fetchChangedState(subscriber, message));
       if (type === 'unchanged') this.#markSettled(subscriber);
       if (type !== 'error') return;
       errorCount++;

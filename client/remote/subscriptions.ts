@@ -1,11 +1,13 @@
 /**
- * Keeps all subscriptions of a client connected. The server is stateless, so the client reconnects, to any server
- * process, whenever its subscriptions change. It sends the ID of each last received state, so that unchanged states are
- * not sent again.
+ * Keeps all subscriptions of a client connected. The server is stateless, so an open stream cannot be changed, and a
+ * browser allows only a few streams. The main session therefore stays open, and later subscriptions share a second
+ * session, which is replaced when one is added. Both are merged once that has cost as much as a merge. A new session
+ * sends the ID of each last received state, so that unchanged states are not sent again.
  */
 import { Observers } from './observers.ts';
 import { delayMsMax, retryDelayMs } from './retry.ts';
 import { Session, type SessionOptions, type Subscriber } from './session.ts';
+import { ReadQueue } from './stateReads.ts';
 import type { Fetch } from './transport.ts';
 import type { ConnectionState, RemoteConnection } from './types.ts';
 
@@ -16,6 +18,8 @@ const reconnectBatchMs = 10;
  * frequent subscription changes would keep restarting the load.
  */
 const loadingGraceMs = 2_000;
+/** Fewer subscriptions are cheap to repeat, and not worth a second connection. */
+const keptSubscriptionsMin = 10;
 
 /** The browser's global `document`, which is undefined on a server. */
 declare const document: (EventTarget & { readonly hidden: boolean }) | undefined;
@@ -27,7 +31,11 @@ export class Subscriptions {
   readonly #workingStreamKinds: SessionOptions['workingStreamKinds'] = new Set();
   readonly #observers = new Observers<ConnectionState>();
   #state: ConnectionState = { status: 'idle' };
-  #session: Session | undefined;
+  #readQueue = new ReadQueue();
+  /** The main session, and possibly a second one with the subscriptions that were added since. */
+  #sessions: Session[] = [];
+  /** The number of subscriptions that second sessions have repeated since the main session started. */
+  #repeatedCount = 0;
   /** The timer that starts the next session. */
   #connectTimer: ReturnType<typeof setTimeout> | undefined;
   #failureCount = 0;
@@ -67,15 +75,16 @@ export class Subscriptions {
       return;
     }
     if (this.#connectTimer === undefined)
-      this.#connectAfter(this.#session?.isSettled === false ? loadingGraceMs : reconnectBatchMs);
+      this.#connectAfter(this.#sessions.every(({ isSettled }) => isSettled) ? reconnectBatchMs : loadingGraceMs);
     if (this.#state.status === 'idle') this.#setState({ status: 'connecting' });
   };
 
   #disconnect(): void {
     clearTimeout(this.#connectTimer);
     this.#connectTimer = undefined;
-    this.#session?.close();
-    this.#session = undefined;
+    for (const session of this.#sessions.splice(0)) session.close();
+    this.#repeatedCount = 0;
+    this.#readQueue = new ReadQueue();
   }
 
   #connectAfter(delayMs: number): void {
@@ -84,22 +93,48 @@ export class Subscriptions {
   }
 
   #connect(): void {
+    this.#connectTimer = undefined;
+    if (this.#keepMainSession()) return;
     this.#disconnect();
-    if (this.#subscribers.size === 0) {
-      this.#updateConnection();
-      return;
-    }
-    this.#session = new Session({
+    if (this.#subscribers.size === 0) this.#updateConnection();
+    else this.#startSession([...this.#subscribers]);
+  }
+
+  /** Connects the added subscriptions beside the main session. Returns false if that session should be replaced. */
+  #keepMainSession(): boolean {
+    const [main, second] = this.#sessions;
+    if (main === undefined || !this.#sessions.every(({ isConnected }) => isConnected)) return false;
+    const added = [...this.#subscribers].filter((subscriber) => !main.members.has(subscriber));
+    const keptCount = this.#subscribers.size - added.length;
+    // The server still sends the states of subscribers that have left, so they may be at most half of the session.
+    if (keptCount < Math.max(keptSubscriptionsMin, main.members.size / 2)) return false;
+    const repeated = added.filter((subscriber) => second?.members.has(subscriber));
+    if (repeated.length === added.length && added.length >= (second?.members.size ?? 0) / 2) return true;
+    this.#repeatedCount += repeated.length;
+    if (this.#repeatedCount > keptCount) return false;
+    this.#sessions.splice(1)[0]?.close();
+    if (added.length > 0) this.#startSession(added);
+    return true;
+  }
+
+  #startSession(members: readonly Subscriber[]): void {
+    const session = new Session(members, {
       fetch: this.#fetch,
+      readQueue: this.#readQueue,
       subscribers: this.#subscribers,
       workingStreamKinds: this.#workingStreamKinds,
       failures: this.#failureCount,
       onSettled: (error) => (error === undefined ? this.#onConnected() : this.#reconnect(error)),
-      onEnd: (error) => this.#reconnect(error),
+      onEnd: (error) => {
+        this.#disconnect();
+        this.#reconnect(error);
+      },
     });
+    this.#sessions.push(session);
   }
 
   #onConnected(): void {
+    if (!this.#sessions.every(({ isConnected }) => isConnected)) return;
     this.#failureCount = 0;
     if (this.#connectTimer !== undefined) this.#connectAfter(reconnectBatchMs);
     if (this.#subscribers.size === 0) this.#updateConnection();

@@ -87,6 +87,74 @@ test('changing subscriptions share one stream, and leave no state or timer behin
   });
 });
 
+const keysUpTo = (count: number): string[] => Array.from({ length: count }, (_, row) => `row-${row}`);
+
+test('adding or removing a subscription does not repeat the others', async () => {
+  const authorized: string[] = [];
+  const { subscribe, wait, add, shown, openCount, statuses, expireStreams } = await setUp(
+    ({ key }) => authorized.push(key) > 0,
+  );
+  const rows = keysUpTo(24).map(subscribe);
+  /** Returns the keys that a change has sent to the server, and the number of open streams after it. */
+  const costOf = async (change: () => unknown) => {
+    authorized.length = 0;
+    await change();
+    await wait();
+    return [authorized.length, openCount()];
+  };
+  await wait();
+  const added: typeof rows = [];
+  for (const round of [1, 2]) {
+    expect(await costOf(() => added.push(subscribe(`a${round}`)))).toEqual([1, 2]);
+    expect(await costOf(() => added.push(subscribe(`b${round}`)))).toEqual([2, 2]);
+    expect(await costOf(() => rows.shift()?.unsubscribe())).toEqual([0, 2]);
+    expect(await costOf(() => added.shift()?.unsubscribe())).toEqual([0, 2]);
+    for (const key of [`a${round}`, `b${round}`, `row-${round - 1}`, 'row-23']) await add(key);
+    await wait();
+    expect(shown).toMatchObject({ [`a${round}`]: 0, [`b${round}`]: 1, [`row-${round - 1}`]: 0, 'row-23': round });
+    expect(await costOf(() => added.shift()?.unsubscribe())).toEqual([0, 1]);
+  }
+  expect(await costOf(() => subscribe('row-0'))).toEqual([1, 2]);
+  expect(shown['row-0']).toBe(1);
+  expect(await costOf(expireStreams)).toEqual([23, 1]);
+  expect(await costOf(() => rows.splice(0, 12).map((row) => row.unsubscribe()))).toEqual([11, 1]);
+  expect(statuses).toEqual(['idle', 'connecting', 'connected']);
+});
+
+test('a list that keeps growing uses at most two streams, and repeats little', { tags: 'slow' }, async () => {
+  let authorizedCount = 0;
+  const { subscribe, wait, shown, openCount } = await setUp(() => ++authorizedCount > 0);
+  for (const [row, key] of keysUpTo(300).entries()) {
+    subscribe(key);
+    if (row % 10 !== 9) continue;
+    await wait();
+    expect([Object.keys(shown).length, openCount() <= 2]).toEqual([row + 1, true]);
+  }
+  // Repeating all subscriptions for each batch would take 4,650 calls.
+  expect(authorizedCount).toBeLessThan(2_000);
+});
+
+test.each(['stream', 'subscription'])('an added %s that fails is retried, and no change is lost', async (part) => {
+  let isBroken = false;
+  const { subscribe, wait, add, shown, proxy, openCount, statuses } = await setUp(({ key }) => {
+    if (isBroken && key.startsWith('late')) throw new Error('the database is down');
+    return true;
+  });
+  proxy.answer = () => (isBroken && part === 'stream' ? new Response(null, { status: 502 }) : undefined);
+  for (const key of keysUpTo(10)) subscribe(key);
+  await wait();
+  for (const round of [1, 2]) {
+    isBroken = true;
+    subscribe(`late-${round}`);
+    await wait(20);
+    expect(statuses.at(-1)).toBe('reconnecting');
+    isBroken = false;
+    await add('row-0');
+    await wait(500);
+    expect([shown['row-0'], shown[`late-${round}`], openCount(), statuses.at(-1)]).toEqual([round, 0, 1, 'connected']);
+  }
+});
+
 test.each([200, 404, 429, 500])("a proxy's %i interrupts subscriptions only until its Retry-After", async (status) => {
   const { app, subscribe, wait, add, shown, proxy, requests, statuses, expireStreams } = await setUp();
   subscribe('a');
