@@ -82,6 +82,14 @@ export const parseValue = (
   }
 };
 
+/** Encoders are recursive, so a much deeper value would overflow the stack. */
+const jsonDepthMax = 1_000;
+
+const isDeeperThan = (depth: number, value: unknown): boolean =>
+  typeof value === 'object' &&
+  value !== null &&
+  (depth === 0 || Object.values(value).some((part) => isDeeperThan(depth - 1, part)));
+
 /**
  * Parses the JSON value of an option. An integer that would be rounded is rejected.
  * @throws UsageError
@@ -93,6 +101,8 @@ export const parseJsonOption = (source: string, text: string): unknown => {
   } catch (cause) {
     throw new UsageError(`${source}: ${messageOf(cause)}`, { cause });
   }
+  if (isDeeperThan(jsonDepthMax, value))
+    throw new UsageError(`${source}: nested more than ${jsonDepthMax} levels deep`);
   const problem = checkForRoundedInteger(text);
   if (problem !== undefined) throw new UsageError(`${source}: ${problem}`);
   return value;
