@@ -10,6 +10,7 @@ import { benchmarkCompetitors } from './rivals.ts';
 import { scale } from './scale.ts';
 import { benchmarkSmallHeap } from './smallHeap.ts';
 import { benchmarkFlushes, benchmarkSustainedJobs } from './sustained.ts';
+import { benchmarkWorkflows } from './workflows.ts';
 
 const fullSize: WorkloadSize = {
   rounds: 3,
@@ -41,6 +42,7 @@ const quickSize: WorkloadSize = {
 const parts = {
   rivals: benchmarkCompetitors,
   realistic: benchmarkRealisticLoads,
+  workflows: benchmarkWorkflows,
   scale,
   overload: (plan: Plan) => benchmarkOverload('overload', plan),
   capacity: (plan: Plan) => benchmarkOverload('capacity', plan),

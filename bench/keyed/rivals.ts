@@ -1,9 +1,9 @@
 /**
  * The `rivals` part runs the same statechart on Isochron, workerd, Restate and hand-written SQLite code, and the same
- * job on Isochron and BullMQ. Every system syncs to disk before it acknowledges. Each check uses the median of ratios
- * between figures of the same round. A rival that is not installed is reported as not measured.
+ * job on Isochron and BullMQ. Every system syncs to disk before it acknowledges.
  */
-import { checkThreshold, type Figure, median, type PartResult, type ThresholdCheck } from '../report.ts';
+import { checkThreshold, type PartResult } from '../report.ts';
+import { type Contestant, compareContestants, type Target } from './comparison.ts';
 import type { Plan, TrialResults, WorkloadSize } from './plan.ts';
 import { bullMqQueue, whyBullMqUnavailable } from './systems/bullmq.ts';
 import { openHandWritten } from './systems/handWritten.ts';
@@ -19,7 +19,6 @@ import {
 import { openRestate, whyRestateUnavailable } from './systems/restate.ts';
 import { openWorkerd } from './systems/workerd.ts';
 import { whyFsyncUnavailable, whyPackageUnavailable } from './testbed.ts';
-import { runTrials } from './trials.ts';
 import {
   measureDurableJobs,
   measureEvents,
@@ -27,13 +26,6 @@ import {
   measureThroughput,
   measureTimerLateness,
 } from './workloads.ts';
-
-interface Contestant {
-  /** Returns the reason why the system cannot run on this machine, if there is one. */
-  readonly whyUnavailable?: () => string | undefined;
-  readonly isOffline?: boolean;
-  readonly run: (directory: string, size: WorkloadSize) => Promise<TrialResults>;
-}
 
 const actorKindCount = 20;
 const streamsMax = 8;
@@ -83,14 +75,6 @@ export const contestants: Readonly<Record<string, Contestant>> = {
   },
 };
 
-/** A performance target: a limit on the ratio between a measurement and its best baseline. */
-interface Target {
-  readonly name: string;
-  readonly baselines: readonly string[];
-  readonly op: ThresholdCheck['op'];
-  readonly limit: ThresholdCheck['limit'];
-}
-
 const competitorMetricNames = (measurement: string): readonly string[] => [
   `workerd: ${measurement}`,
   `Restate: ${measurement}`,
@@ -115,38 +99,9 @@ const targets: readonly Target[] = [
   { name: 'Isochron NATS pool: jobs', baselines: ['BullMQ: jobs'], op: '>=', limit: 1.2 },
 ];
 
-/** Checks a target against the strongest baseline that was measured, and names that baseline in the result. */
-const checkTarget = (
-  figures: Readonly<Record<string, Figure>>,
-  { name, baselines, op, limit }: Target,
-): ThresholdCheck | undefined => {
-  const candidates = baselines.flatMap((baseline) => {
-    const isochronFigure = figures[name];
-    const baselineFigure = figures[baseline];
-    if (isochronFigure === undefined || baselineFigure === undefined) return [];
-    const ratio = median(isochronFigure.samples.map((value, round) => value / baselineFigure.samples[round]!));
-    return [checkThreshold(`${name} / ${baseline}`, ratio, '×', op, limit)];
-  });
-  return candidates.sort((a, b) => (op === '>=' ? a.value - b.value : b.value - a.value))[0];
-};
-
 export const benchmarkCompetitors = async (plan: Plan): Promise<PartResult> => {
-  const notMeasured: Record<string, string> = {};
-  for (const [system, { whyUnavailable }] of Object.entries(contestants)) {
-    const reason = whyUnavailable?.();
-    if (reason !== undefined) notMeasured[system] = reason;
-  }
-  const trials = Object.entries(contestants)
-    .filter(([system]) => !(system in notMeasured))
-    .map(([system, { isOffline = false }]) => ({ part: 'rivals' as const, system, isOffline }));
-  const figures = await runTrials(trials, plan.size.rounds, plan);
+  const result = await compareContestants('rivals', contestants, targets, plan);
   const streamCountLabel = `${actorKindCount} actor kinds: streams`;
-  const bars = [checkThreshold(streamCountLabel, figures[streamCountLabel]!.median, 'streams', '<=', streamsMax)];
-  for (const target of targets) {
-    const { name, baselines } = target;
-    const ratioCheck = checkTarget(figures, target);
-    if (ratioCheck !== undefined) bars.push(ratioCheck);
-    else notMeasured[`${name} / ${baselines.join(' or ')}`] = 'one side of the ratio is missing';
-  }
-  return { figures, bars, notMeasured };
+  const { median } = result.figures[streamCountLabel]!;
+  return { ...result, bars: [checkThreshold(streamCountLabel, median, 'streams', '<=', streamsMax), ...result.bars] };
 };

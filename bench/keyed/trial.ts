@@ -12,6 +12,7 @@ import { smallHeapTrial } from './smallHeap.ts';
 import { flushesTrial, sustainedTrial } from './sustained.ts';
 import type { Storage } from './systems/isochron.ts';
 import type { Trial } from './trials.ts';
+import { workflowContestants } from './workflows.ts';
 
 const { part, system, directory, size } = JSON.parse(process.argv[2] ?? '') as Trial & {
   readonly directory: string;
@@ -24,6 +25,7 @@ for (const event of ['disconnect', 'SIGINT', 'SIGTERM']) process.once(event, () 
 const run = (): Promise<TrialResults> => {
   if (part === 'rivals') return contestants[system]!.run(directory, size);
   if (part === 'realistic') return realisticTrial(directory, system, size);
+  if (part === 'workflows') return workflowContestants[system]!.run(directory, size);
   if (part === 'sustained') return sustainedTrial(directory, system, size);
   if (part === 'flushes') return flushesTrial(directory, system, size);
   if (part === 'neighbour') return neighbourTrial(directory, system, size);

@@ -9,6 +9,7 @@ export interface Trial {
   readonly part:
     | 'rivals'
     | 'realistic'
+    | 'workflows'
     | 'scale'
     | 'overload'
     | 'capacity'

@@ -38,7 +38,17 @@ admin.bind-address = "127.0.0.1:${adminPort}"
 admin.disable-web-ui = true
 `;
 
-export const openRestate = async (directory: string): Promise<CartClient & { restart(): Promise<void> }> => {
+export interface WorkflowInput {
+  readonly start: number;
+  readonly stepCount: number;
+}
+
+interface RestateClient extends CartClient {
+  runWorkflow(id: string, input: WorkflowInput): Promise<number>;
+  restart(): Promise<void>;
+}
+
+export const openRestate = async (directory: string): Promise<RestateClient> => {
   const [nodePort = 0, ingressPort = 0, adminPort = 0, servicePort = 0] = await pickPorts(4);
   writeFileSync(join(directory, 'restate.toml'), renderConfig(nodePort, ingressPort, adminPort));
   startProcess(directory, createRequire(findComparisonManifest()).resolve(restateBinary), [
@@ -56,6 +66,7 @@ export const openRestate = async (directory: string): Promise<CartClient & { res
   return {
     send: (key, event) => ingress(`/cart/${encodeURIComponent(key)}/send`, event),
     read: (key) => ingress<Cart>(`/cart/${encodeURIComponent(key)}/read`),
+    runWorkflow: (id, input) => ingress(`/flow/${id}/run`, input),
     restart: async () => {
       await kill(service);
       service = startService();
