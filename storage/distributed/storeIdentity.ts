@@ -11,26 +11,15 @@ import { checkIsRestored } from './restoreMarkers.ts';
 
 const key = 'store-id';
 
-type IdentityContext = Pick<LayoutContext, 'broker' | 'address' | 'random'>;
-
-/** @throws BrokerError `conflict` if another process has created the id at the same time */
-const readOrCreateId = async ({ broker, address, random }: IdentityContext): Promise<string> => {
-  const name = actorsBucket(address.cluster);
-  const bucket = new Bucket(broker, name);
-  const entry = await bucket.get(key).catch(undefinedIfMissing);
-  if (entry?.value?.length) return fromUtf8(entry.value);
-  const id = randomId(random);
-  await broker.createBucket(name);
-  await bucket.put(key, utf8(id), entry?.revision ?? 0);
-  return id;
-};
-
 /**
  * Returns text that changes when the store is recreated, restored or resharded.
- * @throws RestoreUnfinishedError, BrokerError
+ * @throws RestoreUnfinishedError; BrokerError, with `conflict` if another process has just created the id
  */
-export const readStoreIdentity = async (context: IdentityContext): Promise<string> => {
-  const { broker, address } = context;
-  const [id, restoreGeneration] = await Promise.all([readOrCreateId(context), checkIsRestored(broker, address)]);
-  return [id, address.name, shardCountOf(address), restoreGeneration].join(' ');
+export const readStoreIdentity = async ({ broker, address, random }: LayoutContext): Promise<string> => {
+  const bucket = new Bucket(broker, actorsBucket(address.cluster));
+  const entry = await bucket.get(key).catch(undefinedIfMissing);
+  const id = entry?.value?.length ? fromUtf8(entry.value) : randomId(random);
+  if (entry === undefined) await broker.createBucket(actorsBucket(address.cluster));
+  if (!entry?.value?.length) await bucket.put(key, utf8(id), entry?.revision ?? 0);
+  return [id, address.name, shardCountOf(address), await checkIsRestored(broker, address)].join(' ');
 };

@@ -87,7 +87,7 @@ export const writeListings = (listings: readonly Listing[], folder = temporaryDi
   symlinkSync(root, join(folder, 'node_modules', 'isochron'));
   symlinkSync(join(root, 'dist/cli/main.js'), join(folder, 'node_modules', '.bin', 'isochron'));
   symlinkSync(tsc, join(folder, 'node_modules', '.bin', 'tsc'));
-  for (const name of ['xstate', '@types', 'nats', 'zod'])
+  for (const name of ['xstate', '@types', 'nats', 'zod', 'libsql'])
     symlinkSync(join(root, 'node_modules', name), join(folder, 'node_modules', name));
   for (const { name, code } of listings) if (name !== 'sh') writeFileSync(join(folder, name), code);
   return folder;

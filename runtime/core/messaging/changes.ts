@@ -14,11 +14,11 @@ export interface ChangesOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
-/**
- * An actor's latest committed state, or its deletion. `id` identifies the actor even after its deletion, when a long key
- * is no longer known. The status is `unreadable` if the state is damaged, or this process cannot resume it.
- */
-export type ActorChange<M extends AnyStateMachine = AnyStateMachine> = { readonly id: string } & (
+/** An actor's latest committed state, or its deletion. An `unreadable` state is damaged, or cannot be resumed. */
+export type ActorChange<M extends AnyStateMachine = AnyStateMachine> = {
+  /** Identifies the actor even after its deletion, when a long key is no longer known. */
+  readonly id: string;
+} & (
   | { readonly status: 'active' | 'done'; readonly key: string; readonly view: View<M> }
   | { readonly status: 'unreadable'; readonly key: string; readonly view?: undefined }
   | { readonly status: 'deleted'; readonly key?: undefined; readonly view?: undefined }

@@ -54,43 +54,39 @@ const decode = ({ name }: AnyDefinition, text: string): CursorFields => {
 export class ChangeCursor {
   readonly #signatures: readonly string[];
   readonly #random: World['random'];
-  #fields: CursorFields;
+  fields: CursorFields;
 
   /** @throws DefinitionError if `after` is malformed */
   constructor(definition: AnyDefinition, random: World['random'], after: string | undefined) {
     this.#signatures = signaturesOf(definition);
     this.#random = random;
-    this.#fields = after === undefined ? { pass: '', batchId: '', signatures: [] } : decode(definition, after);
-    const { position, signatures } = this.#fields;
+    this.fields = after === undefined ? { pass: '', batchId: '', signatures: [] } : decode(definition, after);
+    const { position, signatures } = this.fields;
     if (position === undefined || signatures.some((saved, i) => saved !== this.#signatures[i])) this.startPass();
-  }
-
-  get start(): FollowerStart {
-    return this.#fields;
   }
 
   startPass(): void {
     const id = this.#nextId();
-    this.#fields = { pass: id, batchId: id, signatures: this.#signatures.slice(0, 1) };
+    this.fields = { pass: id, batchId: id, signatures: this.#signatures.slice(0, 1) };
   }
 
   /** Returns whether this ends a pass. */
   advanceTo(position: unknown): boolean {
-    const endsPass = this.#fields.position === undefined;
-    this.#fields = { ...this.#fields, position };
+    const endsPass = this.fields.position === undefined;
+    this.fields = { ...this.fields, position };
     return endsPass;
   }
 
   afterBatch(changes: readonly ActorChange[], horizon: unknown): Pick<ChangeBatch, 'pass' | 'next'> {
     const hasUnreadable = changes.some(({ status }) => status === 'unreadable');
-    const signatures = hasUnreadable ? this.#signatures : this.#fields.signatures;
-    this.#fields = { ...this.#fields, batchId: this.#nextId(), signatures, horizon };
-    const body = Buffer.from(JSON.stringify(this.#fields)).toString('base64url');
-    return { pass: this.#fields.pass, next: digestOf(body) + body };
+    const signatures = hasUnreadable ? this.#signatures : this.fields.signatures;
+    this.fields = { ...this.fields, batchId: this.#nextId(), signatures, horizon };
+    const body = Buffer.from(JSON.stringify(this.fields)).toString('base64url');
+    return { pass: this.fields.pass, next: digestOf(body) + body };
   }
 
   /** A random id would not be enough, because a test's World repeats its random numbers after a restart. */
   #nextId(): string {
-    return digestOf(this.#fields.batchId + randomId(this.#random));
+    return digestOf(this.fields.batchId + randomId(this.#random));
   }
 }

@@ -70,10 +70,10 @@ export class ChangeFeed {
     const { follow, world, everyMs = 500, signal } = this.#options;
     const returned = new AbortController();
     const ended = AbortSignal.any([returned.signal, exited, ...(signal ? [signal] : [])]);
-    ended.addEventListener('abort', () => this.#notify());
+    ended.addEventListener('abort', () => this.#notify(), { once: true });
     try {
       for (let follower: RecordFollower | undefined; !ended.aborted; ) {
-        follower ??= follow(this.#cursor.start, world.random);
+        follower ??= follow(this.#cursor.fields, world.random);
         const position = yield* this.#scanInBatches(follower, ended);
         if (ended.aborted) break;
         if (position === undefined) {
