@@ -39,12 +39,14 @@ export class TaskRecord {
   }
 }
 
-const records = new WeakMap<AnyActorRef, TaskRecord>();
+/** The record is a property of its actor, because the entries of a `WeakMap` survive minor garbage collections. */
+const recordSymbol: unique symbol = Symbol('task');
 
-export const findRecord = (task: AnyActorRef): TaskRecord | undefined => records.get(task);
+type RecordHolder = AnyActorRef & { [recordSymbol]?: TaskRecord };
 
-export const recordOf = (task: AnyActorRef): TaskRecord => {
-  const record = records.get(task) ?? new TaskRecord();
-  records.set(task, record);
-  return record;
+export const findRecord = (task: RecordHolder): TaskRecord | undefined => task[recordSymbol];
+
+export const recordOf = (task: RecordHolder): TaskRecord => {
+  task[recordSymbol] ??= new TaskRecord();
+  return task[recordSymbol];
 };
