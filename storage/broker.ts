@@ -149,6 +149,8 @@ export interface StreamConfig {
   readonly maxAgeMs?: number;
   /** Whether a stream with `maxMessages` rejects new messages, instead of discarding the oldest. */
   readonly rejectsOverflow?: boolean;
+  /** Whether a new stream with `maxBytes` gets small files, which are cheap to rewrite, until its server restarts. */
+  readonly hasSmallFiles?: boolean;
   /**
    * Whether a majority of the configured replicas suffices to create the stream while a server is down. The other
    * replicas are added later.

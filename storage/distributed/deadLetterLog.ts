@@ -26,7 +26,7 @@ const shrinkFactor = 4;
 const bytesMin = 1_000_000;
 /** The stream counts as full at this fraction of its limits, which leaves space for writers in other processes. */
 const fullFraction = 0.99;
-/** A removed dead letter is also overwritten on the server's disk. */
+/** A removed dead letter is also overwritten on disk, for which nats-server 2.11.7 and later rewrite its whole file. */
 const overwriteOnDisk = true;
 
 /** Reading this many dead letters one by one is cheaper than listing a long queue. */
@@ -40,7 +40,8 @@ export const createDeadLetterStream = async (
 ): Promise<void> => {
   const { count: maxMessages, countPerActor: maxPerSubject } = deadLetterLimits;
   try {
-    await broker.createStream({ maxBytes, maxMessages, maxPerSubject, rejectsOverflow: true, ...config });
+    const limits = { maxBytes, maxMessages, maxPerSubject, rejectsOverflow: true };
+    await broker.createStream({ ...limits, hasSmallFiles: true, ...config });
   } catch (error) {
     if (!isBrokerFailure(error, 'full') || maxBytes < bytesMin) throw error;
     await createDeadLetterStream(broker, config, maxBytes / shrinkFactor);
@@ -60,6 +61,8 @@ export class SharedDeadLetterLog implements DeadLetterLog {
   #streamCreation: Promise<void> | undefined;
   readonly #candidates = new EvictionCandidates();
   #candidatesUpdate: Promise<unknown> | undefined;
+  /** The server overwrites one message at a time, so concurrent requests would time out in its queue. */
+  #lastRemoval: Promise<unknown> = Promise.resolve();
   /** The appends that this process has begun and ended. Their difference may be missing from the stream's state. */
   readonly #begunAppends = { count: 0, bytes: 0 };
   readonly #endedAppends = { count: 0, bytes: 0 };
@@ -190,7 +193,11 @@ export class SharedDeadLetterLog implements DeadLetterLog {
   async remove(number: number): Promise<boolean> {
     // In a stream with several definitions, the number may belong to another definition's dead letter.
     if (this.#hasOtherDefinitions && (await this.next(number - 1))?.number !== number) return false;
-    return (await this.#stream.remove(number, overwriteOnDisk).catch(undefinedIfMissing)) ?? false;
+    const removal = this.#lastRemoval.then(() => this.#stream.remove(number, overwriteOnDisk));
+    this.#lastRemoval = removal;
+    // The removals that are already waiting fail too, so that their timeouts do not add up.
+    removal.catch(() => (this.#lastRemoval = Promise.resolve()));
+    return (await removal.catch(undefinedIfMissing)) ?? false;
   }
 
   async count(token?: string): Promise<number> {

@@ -172,8 +172,8 @@ export class JetStreamBroker implements Broker, StreamHost {
     };
     const plan = { config: { name, ...limits, ...(rejectsOverflow && { discard: DiscardPolicy.New }) } };
     const updates = update ? limits : directReads;
-    const { acceptsMajority, share, timeoutMs } = config;
-    const options = { updates, acceptsMajority, share, timeoutMs, maxBytes: this.#settings.maxBytes };
+    const { acceptsMajority, hasSmallFiles, share, timeoutMs } = config;
+    const options = { updates, acceptsMajority, hasSmallFiles, share, timeoutMs, maxBytes: this.#settings.maxBytes };
     await this.#ensureStream({ ...plan, ...options }).catch(throwBrokerError);
   }
 

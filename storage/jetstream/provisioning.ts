@@ -39,6 +39,8 @@ export interface StreamPlan {
   readonly share?: number | undefined;
   /** Whether a majority of the configured replicas suffices while a server is down. */
   readonly acceptsMajority?: boolean | undefined;
+  /** Whether to create the stream with `smallFilesMaxBytes`, before it gets the `max_bytes` of its configuration. */
+  readonly hasSmallFiles?: boolean | undefined;
   readonly timeoutMs?: number | undefined;
 }
 
@@ -65,6 +67,11 @@ interface Batch {
 }
 
 const replicaRaiseIntervalMs = 15_000;
+/**
+ * The server derives a stream's file size from `max_bytes` when it opens the stream. With this limit, the files have
+ * 32 kB instead of 8 MB. The limit is raised right after the creation, or by the next process if this one dies.
+ */
+const smallFilesMaxBytes = 99_999;
 
 export class Provisioner {
   readonly #connection: NatsConnection;
@@ -112,7 +119,11 @@ export class Provisioner {
       typeof lookupResult === 'object'
         ? lookupResult
         : await hedgedSetup(this.#clock, () => this.#create(manager, plan, limits));
-    const changes = requiredConfigChanges(currentConfig, plan);
+    const maxBytes =
+      plan.hasSmallFiles && currentConfig.max_bytes === smallFilesMaxBytes
+        ? this.#withSizeLimit(plan, limits ?? (await this.#checkCapacity([plan]))).max_bytes
+        : plan.maxBytes;
+    const changes = requiredConfigChanges(currentConfig, { ...plan, maxBytes });
     if (changes !== undefined)
       await hedgedSetup(this.#clock, () => manager.streams.update(currentConfig.name, changes));
     // An earlier stream of this name may have had all its replicas.
@@ -177,7 +188,8 @@ export class Provisioner {
 
   async #create(manager: JetStreamManager, plan: StreamPlan, limits: AccountLimits | undefined): Promise<StreamConfig> {
     const config = this.#withSizeLimit(plan, limits);
-    const add = (num_replicas: number) => manager.streams.add({ ...config, num_replicas });
+    const size = plan.hasSmallFiles && { max_bytes: Math.min(smallFilesMaxBytes, config.max_bytes ?? -1) };
+    const add = (num_replicas: number) => manager.streams.add({ ...config, ...size, num_replicas });
     try {
       return (await createReplicated(this.#settings, add, plan.acceptsMajority)).config;
     } catch (error) {
