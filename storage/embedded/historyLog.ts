@@ -54,6 +54,8 @@ export class LocalHistoryLog implements HistoryLog {
    */
   readonly #keysAddedDuringRemoval = new Set<Set<string>>();
   #segmentCount = 0;
+  /** When the counter last wrapped. The later segments of that millisecond get the next one, to stay in order. */
+  #counterWrappedMs: number | undefined;
   #lastCutoffMs: number | undefined;
 
   constructor(options: LocalHistoryOptions) {
@@ -63,8 +65,10 @@ export class LocalHistoryLog implements HistoryLog {
 
   async add(token: string, segment: Uint8Array): Promise<void> {
     const { clock, groupCommit } = this.#options;
-    const counter = (this.#segmentCount++ % radix ** counterDigits).toString(radix).padStart(counterDigits, '0');
-    const time = Math.max(0, Math.round(clock.now())).toString(radix).padStart(timeDigits, '0');
+    const [count, nowMs] = [this.#segmentCount++ % radix ** counterDigits, Math.max(0, Math.round(clock.now()))];
+    if (count === 0 && this.#segmentCount > 1) this.#counterWrappedMs = nowMs;
+    const counter = count.toString(radix).padStart(counterDigits, '0');
+    const time = (nowMs === this.#counterWrappedMs ? nowMs + 1 : nowMs).toString(radix).padStart(timeDigits, '0');
     const key = `${this.#prefix}${token}.${time}${counter}`;
     for (const keys of this.#keysAddedDuringRemoval) keys.add(key);
     // Start the sweep first, because the write may fail on a full disk until the sweep has freed space.

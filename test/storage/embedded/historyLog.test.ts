@@ -54,3 +54,13 @@ test.each(['expiry', 'deletion'])(
     expect(keys, 'a restart does not repeat the sweep').not.toHaveBeenCalled();
   },
 );
+
+test('segments of one millisecond stay in order when their counter wraps', { tags: 'slow' }, async () => {
+  const { settle, clock } = createDeployment('a local store');
+  const options = { clock, name: 'order', random: createSeededRandom(1), reporter: unobserved };
+  const { history } = createLocalActorStorage({ ...options, store: createMemoryStore() });
+  const others = Array.from({ length: 36 ** 3 - 2 }, () => history.add('other', Uint8Array.of(0)));
+  const segments = [1, 2, 3, 4].map((byte) => Uint8Array.of(byte));
+  await settle(Promise.all([...others, ...segments.map((segment) => history.add('a', segment))]));
+  expect((await history.read('a')).map(([byte]) => byte)).toEqual([1, 2, 3, 4]);
+});

@@ -21,7 +21,7 @@ import {
 } from '../../../../storage/embedded/storedItems.ts';
 import { decodeEntry } from '../../../../storage/entries.ts';
 import { StoreError } from '../../../../storage/errors.ts';
-import { writeAlone } from '../../../../storage/queuedWrites.ts';
+import { queueWrite, writeAlone } from '../../../../storage/queuedWrites.ts';
 import { type RestoreMarker, restoreMarkerKey, restoreMarkerSchema } from '../../../../storage/restoreMarker.ts';
 import { openApplicationStore } from '../../../../storage/sqlite/store.ts';
 import type { Store } from '../../../../storage/store.ts';
@@ -88,6 +88,7 @@ export const throwWithMoveAdvice = (error: unknown, file: string): never => {
 export class DatabaseTarget implements RestoreTarget {
   /** Returns the name under which the database stores a definition of the backup. */
   readonly nameOf = withoutNamespace;
+  readonly keepsWriteOrder = true;
   readonly #settings: RestoreSettings;
   readonly #backup: Inventory;
   readonly #store: Store;
@@ -97,7 +98,7 @@ export class DatabaseTarget implements RestoreTarget {
     checkForCollisions(settings.location, backup);
     this.#settings = settings;
     this.#backup = backup;
-    this.#store = settings.store ?? openApplicationStore(settings.location);
+    this.#store = settings.store ?? openApplicationStore(settings.location, { clock: settings.clock });
   }
 
   /** There is nothing left to check, because the constructor has rejected an unsuitable backup and a busy database. */
@@ -148,7 +149,7 @@ export class DatabaseTarget implements RestoreTarget {
     const { name: processName, actor: qualifiedName } = item;
     const singleton = this.#openSingleton(processName, withoutNamespace(qualifiedName));
     const { entries } = prepareSingletonRestore(item, restoreId, { hasInbox: false });
-    writeAlone((outcome) => singleton.write(entries, outcome));
+    await queueWrite(this.#store, (outcome) => singleton.write(entries, outcome));
   }
 
   async deleteSingleton(name: string, processName: string): Promise<void> {

@@ -29,6 +29,8 @@ export interface RestoreSettings {
 }
 
 export interface RestoreTarget {
+  /** Whether concurrent writes are stored in the order of their calls. */
+  readonly keepsWriteOrder?: boolean;
   /** Returns the name under which this target stores a definition of the backup. */
   nameOf(actor: string): string;
   /** @throws UnsuitableTargetError, ActorsRunningError */

@@ -75,6 +75,7 @@ export class RestoreWriter {
   readonly #deadLettersOf: (actor: string) => Promise<DeadLetterLog>;
   readonly #placementOf: (actor: string) => Promise<Placement>;
   #pendingRecords: RecordWrite[] = [];
+  #pendingItems: StoredItem[] = [];
 
   constructor(target: RestoreTarget, settings: RestoreSettings, comparison: Comparison) {
     this.#target = target;
@@ -105,7 +106,8 @@ export class RestoreWriter {
         if (!backup.singletons.has(name)) await this.#target.deleteSingleton(actor, name);
       for (const name of records.keys())
         if (!backup.records.has(name)) await this.#queueRecord({ actor, name, data: undefined });
-      for (const token of letters.keys()) await (await this.#deadLettersOf(actor)).removeAll(token);
+      const removeLetters = async (token: string) => (await this.#deadLettersOf(actor)).removeAll(token);
+      await inParallel([...letters.keys()], concurrentRemovals, removeLetters);
       letters.clear();
       await this.#removeHistories(actor, [...histories]);
     }
@@ -126,16 +128,18 @@ export class RestoreWriter {
     );
   }
 
-  /**
-   * Writes a keyed actor's record, a singleton, a history segment (`past`), or a dead letter that the target lacks.
-   * Records are buffered until `flush`.
-   */
+  /** Buffers an item until `flush`. */
   async write(item: StoredItem): Promise<void> {
+    if (item.kind === 'record') await this.#queueRecord({ ...item, actor: this.#target.nameOf(item.actor) });
+    else if (this.#pendingItems.push(item) >= batchSize) await this.flush();
+  }
+
+  /** Writes a singleton, a history segment (`past`), or a dead letter that the target lacks. */
+  async #writeItem(item: StoredItem): Promise<void> {
     const { kind, name, data } = item;
     const actor = this.#target.nameOf(item.actor);
     const id = randomId(this.#settings.random);
-    if (kind === 'record') await this.#queueRecord({ ...item, actor });
-    else if (kind === 'singleton') await this.#target.writeSingleton(item, id);
+    if (kind === 'singleton') await this.#target.writeSingleton(item, id);
     else if (kind === 'past') await (await this.#storageOf(actor)).history.add(name, data);
     else if (kind === 'letter' && !this.#comparison.stored.get(actor).letters.get(name)?.has(hashOf(data))) {
       const { refused, evictedCount } = await (await this.#deadLettersOf(actor)).add(name, [{ id, data }]);
@@ -159,6 +163,8 @@ export class RestoreWriter {
 
   async flush(): Promise<void> {
     await Promise.all(this.#pendingRecords.splice(0).map((record) => this.#commit(record)));
+    const concurrency = this.#target.keepsWriteOrder ? batchSize : 1;
+    await inParallel(this.#pendingItems.splice(0), concurrency, (item) => this.#writeItem(item));
   }
 
   async #commit({ actor, name: token, data, dueMs }: RecordWrite): Promise<void> {

@@ -2,7 +2,7 @@
 
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { encodeCbor } from '../../../../bus/codec.ts';
 import { createClock } from '../../../../index.ts';
 import { utf8 } from '../../../../protocol/bytes.ts';
@@ -16,6 +16,8 @@ import { shardNames } from '../../../../storage/commitLog/names.ts';
 import { shardOf } from '../../../../storage/distributed/layout.ts';
 import { encodeEntry } from '../../../../storage/entries.ts';
 import { createMemoryStore } from '../../../../storage/memory/store.ts';
+import { openApplicationStore } from '../../../../storage/sqlite/store.ts';
+import { Transactions } from '../../../../storage/sqlite/transactions.ts';
 import { checkpointedMs, numberedTokens } from '../../../support/durable/brokerScenario.ts';
 import { memoryNetwork } from '../../../support/durable/memoryBroker.ts';
 import { joinStorage } from '../../../support/durable/storageOwner.ts';
@@ -205,4 +207,27 @@ test('the appendix of a backup follows the trailer at which earlier releases sto
   expect((await collect(readBackup(file))).map(({ kind }) => kind)).toEqual(['record', 'store', 'entry']);
   writeFileSync(file, lines.slice(0, 3).join('\n'));
   await expect(collect(readBackup(file))).rejects.toThrow('the rest of the file is missing');
+});
+
+test('history, dead letters and singletons share their commits in a database, and keep their order', slow, async () => {
+  const location = join(temporaryDirectory(), 'store.db');
+  const numbered = (kind: 'past' | 'letter') =>
+    Array.from({ length: 600 }, (_, number) => item(kind, 'order', `key-${number % 100}`, utf8(String(number))));
+  const singletons = Array.from({ length: 50 }, (_, number) => singletonItem(`office-${number}`));
+  const items = [record('key-0'), ...numbered('past'), ...numbered('letter'), ...singletons];
+  const commits = vi.spyOn(Transactions.prototype, 'writeTogether');
+  onTestFinished(() => commits.mockRestore());
+  for (const replaces of [false, true]) {
+    commits.mockClear();
+    await restoreItems(readerOf(items), { location, replaces, clock: createClock(), random: createSeededRandom(1) });
+    expect(commits.mock.calls.length).toBeGreaterThan(0);
+    expect(commits.mock.calls.length).toBeLessThan(40);
+    const store = openApplicationStore(location);
+    const restored = await collect(readDatabaseItems(store)).finally(() => store.close());
+    const contentOf = (list: readonly StoredItem[], kind: string, name?: string) =>
+      list.filter((other) => other.kind === kind && other.name === (name ?? other.name)).map(({ data }) => [...data]);
+    expect(contentOf(restored, 'letter')).toEqual(contentOf(items, 'letter'));
+    expect(contentOf(restored, 'past', 'key-99')).toEqual(contentOf(items, 'past', 'key-99'));
+    expect([contentOf(restored, 'past').length, contentOf(restored, 'singleton').length]).toEqual([600, 50]);
+  }
 });
