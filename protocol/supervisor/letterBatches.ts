@@ -1,13 +1,16 @@
 /** How the CLI and the web UI list and resend many stored dead letters. */
-import type { VerbReply } from '../verbs.ts';
+import type { VerbReply, VerbRequest } from '../verbs.ts';
 
 export type LetterPage = VerbReply<'actor.letters'>;
 export type ListedLetter = LetterPage['letters'][number];
-type ResendReply = VerbReply<'actor.resend'>;
+export type ResendRequest = Pick<VerbRequest<'actor.resend'>, 'letter' | 'following' | 'waitMs'>;
+type ResendReply = Omit<VerbReply<'actor.resend'>, 'following'>;
 export type ResentLetter = ResendReply & { readonly number: number };
 
 const pageSize = 100;
-/** How long to wait for the result of one task or job that has been started again. */
+/** How many dead letters are resent or discarded together, so that they share flushes. */
+export const letterBatchSize = 32;
+/** How long to wait for the results of one batch of tasks or jobs that have been started again. */
 const rerunWaitMs = 2_000;
 /** After this time, results are no longer awaited, so that many slow tasks do not run one by one. */
 const totalRerunWaitMs = 10_000;
@@ -31,18 +34,26 @@ export const listAllLetters = async (
   return letters;
 };
 
-/** Resends dead letters in order, and yields each result. `resend` resolves with undefined to skip a dead letter. */
+/**
+ * Resends dead letters in order, and yields each result. The application decides how many letters of a request it
+ * resends, and release 0.10 resends only the first. `resend` resolves with undefined to skip the first letter.
+ */
 export async function* resendLetters(
-  numbers: Iterable<number> | AsyncIterable<number>,
-  resend: (number: number, waitMs: number) => Promise<ResendReply | undefined>,
+  numbers: readonly number[],
+  resend: (request: ResendRequest) => Promise<VerbReply<'actor.resend'> | undefined>,
   elapsedMs: () => number,
 ): AsyncIterable<ResentLetter> {
   const startedMs = elapsedMs();
-  for await (const number of numbers) {
-    const reply = await resend(number, elapsedMs() - startedMs < totalRerunWaitMs ? rerunWaitMs : 0);
-    if (reply !== undefined) yield { number, ...reply };
+  const remaining = [...numbers];
+  for (let letter = remaining.shift(); letter !== undefined; letter = remaining.shift()) {
+    const waitMs = elapsedMs() - startedMs < totalRerunWaitMs ? rerunWaitMs : 0;
+    const reply = await resend({ letter, following: remaining.slice(0, letterBatchSize - 1), waitMs });
+    if (reply === undefined) continue;
+    const { following = [], ...first } = reply;
+    yield { number: letter, ...first };
+    for (const result of following) yield { number: remaining.shift() as number, ...result };
     // No application is responding, so there is no point in trying the rest.
-    if (reply?.outcome === 'unknown') return;
+    if ([first, ...following].some(({ outcome }) => outcome === 'unknown')) return;
   }
 }
 

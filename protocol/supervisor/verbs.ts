@@ -675,6 +675,7 @@ export const supervisorMethods = {
     request: z.object({
       id: actorIdSchema,
       letter: deadLetterNumberSchema,
+      following: z.array(deadLetterNumberSchema).optional().describe('Further dead letters to resend, in this order.'),
       event: z
         .record(z.string(), z.unknown())
         .optional()
@@ -687,7 +688,12 @@ export const supervisorMethods = {
         .describe('How long to wait for a task or job that is started again. Default: 0.'),
       by: callerSchema,
     }),
-    reply: resendReplySchema,
+    reply: resendReplySchema.extend({
+      following: z
+        .array(resendReplySchema)
+        .optional()
+        .describe('Results for a prefix of `following`. The rest was not resent.'),
+    }),
   },
   'actor.discard': {
     ...controlMethod('Permanently deletes a dead letter.'),

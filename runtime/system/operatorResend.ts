@@ -1,5 +1,5 @@
 /**
- * Serves `actor.resend`: resends a dead letter, and replies with what its event did. A task or job counts as handled as
+ * Serves `actor.resend`: resends dead letters, and replies with what each event did. A task or job counts as handled as
  * soon as it has started again, so the reply also waits briefly for its result.
  */
 import { isDeepStrictEqual } from 'node:util';
@@ -7,6 +7,7 @@ import type { AnyEventObject } from 'xstate';
 import { errorText } from '../../protocol/errors.ts';
 import type { EventReport, Rerun } from '../../protocol/supervisor/verbs.ts';
 import { stateText } from '../../protocol/supervisor/withoutSchemas.ts';
+import type { VerbRequest } from '../../protocol/verbs.ts';
 import { pollUntil } from '../../timing/waiting.ts';
 import { callerOf, withCaller } from '../core/messaging/caller.ts';
 import type { DeadLetterSource, StoredDeadLetter } from '../core/messaging/deadLetterQueue.ts';
@@ -16,53 +17,67 @@ import { restartableTag } from '../durable/activation/deadLetters.ts';
 import { parseEditedEvent } from '../durable/editedEvent.ts';
 import { parseLaneKey } from '../durable/keyed/laneKeys.ts';
 import { tokenOf } from '../durable/record.ts';
-import { DeadLetterQueue, LetterNotFoundError, resendLetter } from '../durable/requests.ts';
+import {
+  batchSizeOf,
+  DeadLetterQueue,
+  LetterNotFoundError,
+  type ResendOutcome,
+  resendBatch,
+} from '../durable/requests.ts';
 import { withoutSecrets } from '../observability/log/redact.ts';
 import type { RunningTree } from './runningTree.ts';
 
-interface ResendRequest {
-  readonly id: string;
-  readonly letter: number;
-  readonly waitMs?: number | undefined;
-}
+type ResendRequest = Omit<VerbRequest<'actor.resend'>, 'event'>;
+type Editor = (event: AnyEventObject) => EventEdits;
 
 /** The fields to replace in an event. */
 export type EventEdits = Readonly<Record<string, unknown>>;
 
 const pollIntervalMs = 25;
 
-/** @throws an error with the code `NOT_FOUND` */
-export const resendAsOperator = async (
-  tree: RunningTree,
-  { id, letter: number, waitMs = 0 }: ResendRequest,
-  editsOf: (event: AnyEventObject) => EventEdits,
-) => {
-  const { letters, definition } = tree.deadLettersOf(id);
-  const letter = await letters.find(number);
-  if (letter === undefined) throw new LetterNotFoundError(definition.name, number);
+/** Resends `letter`, and as many of `following` as can share its batch. @throws an error with the code `NOT_FOUND` */
+export const resendAsOperator = async (tree: RunningTree, request: ResendRequest, editsOf: Editor) => {
+  const source = tree.deadLettersOf(request.id);
+  const batch: Awaited<ReturnType<typeof toBatchItem>>[] = [];
+  for (const number of [request.letter, ...(request.following ?? [])].slice(0, batchSizeOf(source))) {
+    const letter = await source.letters.find(number);
+    // An actor's next letter waits for the awaited task, whose result could otherwise be attributed to the wrong letter.
+    if (letter === undefined || batch.some((other) => other.isAwaited && other.letter.key === letter.key)) break;
+    batch.push(await toBatchItem(tree, request, letter, editsOf(letter.event)));
+  }
+  const results = await resendBatch(tree.deadLettersOf(request.id), batch);
+  const [reply, ...following] = await Promise.all(results.map(({ item, outcome }) => item.toReply(outcome)));
+  if (reply === undefined) throw new LetterNotFoundError(source.definition.name, request.letter);
+  return { ...reply, ...(following.length > 0 && { following }) };
+};
+
+/** Returns a letter's entry in a batch. Its `toReply` waits for the result of a task or job that has started again. */
+const toBatchItem = async (tree: RunningTree, request: ResendRequest, letter: StoredDeadLetter, edits: EventEdits) => {
+  const { id, waitMs = 0 } = request;
   const queue = new DeadLetterQueue(() => tree.deadLettersOf(id));
   const isJob = letter.reason === 'failed';
   const after = waitMs > 0 && (isJob || letter.isInternal) ? await findLastNumber(queue, letter) : undefined;
-  const edits = editsOf(letter.event);
-  const event = withEdits(letter.event, edits);
-  const ignoredFields = findIgnoredFields(definition, letter, edits);
+  const ignoredFields = findIgnoredFields(tree.deadLettersOf(id).definition, letter, edits);
   let report: EventReport | undefined;
   const onReport: ReportListener = (received) => {
     report = received;
   };
-  const outcome = await resendLetter(tree.deadLettersOf(id), letter, () => event, onReport);
-  const reply = { ...outcome, ...(report && { report }), ...(ignoredFields.length > 0 && { ignoredFields }) };
-  if (outcome.outcome !== 'handled' || !(isJob || report?.effect === 'rerun')) return reply;
-  // A lane's pause or limits may hold the job for a long time, so it must not be reported as started.
-  const isInLane = isJob && parseLaneKey(letter.key) !== undefined;
-  const unfinished = isInLane ? { report: { effect: 'queued' as const } } : { rerun: stillRunning };
-  if (after === undefined) return { ...reply, ...unfinished };
-  const findResult = async () => (await findFailure(queue, letter, after)) ?? findCompletion(tree, id, letter, report);
-  // The letter has been resent, so a failure to follow its task must not fail the request.
-  const rerun = await pollUntil(tree.clock, findResult, { intervalMs: pollIntervalMs, timeoutMs: waitMs }).catch(
-    (error: unknown): Rerun => ({ ...stillRunning, error: withoutSecrets(errorText(error)) }),
-  );
-  return { ...reply, ...(rerun === undefined ? unfinished : { rerun }) };
+  const toReply = async (outcome: ResendOutcome) => {
+    const reply = { ...outcome, ...(report && { report }), ...(ignoredFields.length > 0 && { ignoredFields }) };
+    if (outcome.outcome !== 'handled' || !(isJob || report?.effect === 'rerun')) return reply;
+    // A lane's pause or limits may hold the job for a long time, so it must not be reported as started.
+    const isInLane = isJob && parseLaneKey(letter.key) !== undefined;
+    const unfinished = isInLane ? { report: { effect: 'queued' as const } } : { rerun: stillRunning };
+    if (after === undefined) return { ...reply, ...unfinished };
+    const findResult = async () =>
+      (await findFailure(queue, letter, after)) ?? findCompletion(tree, id, letter, report);
+    // The letter has been resent, so a failure to follow its task must not fail the request.
+    const rerun = await pollUntil(tree.clock, findResult, { intervalMs: pollIntervalMs, timeoutMs: waitMs }).catch(
+      (error: unknown): Rerun => ({ ...stillRunning, error: withoutSecrets(errorText(error)) }),
+    );
+    return { ...reply, ...(rerun === undefined ? unfinished : { rerun }) };
+  };
+  return { letter, mend: () => withEdits(letter.event, edits), onReport, toReply, isAwaited: after !== undefined };
 };
 
 const stillRunning: Rerun = { status: 'running' };

@@ -11,13 +11,16 @@ import { checkLaneFilter, laneRequestOptions } from '../../../protocol/superviso
 import {
   type LetterPage,
   type ListedLetter,
+  letterBatchSize,
   listAllLetters,
+  type ResendRequest,
   type ResentLetter,
   resendLetters,
   resendOptions,
   resendSummary,
 } from '../../../protocol/supervisor/letterBatches.ts';
 import { resendText } from '../../../protocol/supervisor/reportText.ts';
+import { inParallel } from '../../../storage/distributed/readAll.ts';
 import type { Arguments } from '../../arguments.ts';
 import type { Context } from '../../context.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
@@ -42,9 +45,11 @@ export const run = async (context: Context, args: Arguments<'dead-letters'>): Pr
   const client = new DeadLetterClient(connection, address, { key, lane });
   const selection = resend ?? discard;
   if (selection === undefined) return printPage(context, await client.fetchPage(0, args.limit));
-  const numbers = selection === 'all' ? client.listNumbers() : [parseDeadLetterNumber(selection)];
+  const numbers = selection === 'all' ? await client.listNumbers() : [parseDeadLetterNumber(selection)];
   if (selection !== 'all') await client.checkFilter(parseDeadLetterNumber(selection));
-  return discard === undefined ? resendAll(context, client, numbers, event) : discardAll(context, client, numbers);
+  // A dead letter that the user has named by its number must exist.
+  const letters = { numbers, onError: selection === 'all' ? ignoreIfRemoved : undefined };
+  return discard === undefined ? resendAll(context, client, letters, event) : discardAll(context, client, letters);
 };
 
 const parseDeadLetterNumber = (text: string): number => {
@@ -71,8 +76,8 @@ class DeadLetterClient {
     return checkLaneFilter(request, page);
   }
 
-  async *listNumbers(): AsyncIterable<number> {
-    for (const { number } of await listAllLetters((after, limit) => this.fetchPage(after, limit))) yield number;
+  async listNumbers(): Promise<readonly number[]> {
+    return (await listAllLetters((after, limit) => this.fetchPage(after, limit))).map(({ number }) => number);
   }
 
   /** A mistyped number must not select a letter that `--key` or `--lane` excludes. */
@@ -85,19 +90,14 @@ class DeadLetterClient {
       throw new IsochronError('NOT_FOUND', 404, plain(`${owner} has no dead letter ${number}`));
   }
 
-  resend(deadLetterNumber: number, event: Readonly<Record<string, unknown>> | undefined, waitMs: number) {
-    const { id } = this.#address;
-    const request = { id, letter: deadLetterNumber, event, waitMs, by: callerName() };
+  resend(letters: ResendRequest, event: Readonly<Record<string, unknown>> | undefined) {
+    const request = { id: this.#address.id, ...letters, event, by: callerName() };
     return requestForActor(this.#connection, this.#address, 'actor.resend', request, resendOptions);
   }
 
   async discard(deadLetterNumber: number): Promise<true> {
-    const { id } = this.#address;
-    await requestForActor(this.#connection, this.#address, 'actor.discard', {
-      id,
-      letter: deadLetterNumber,
-      by: callerName(),
-    });
+    const request = { id: this.#address.id, letter: deadLetterNumber, by: callerName() };
+    await requestForActor(this.#connection, this.#address, 'actor.discard', request, resendOptions);
     return true;
   }
 }
@@ -126,27 +126,23 @@ const columns: readonly TableColumn<ListedLetter>[] = [
   { title: 'ERROR', text: ({ error = '' }) => plain(withoutStackTrace(error)), minWidth: 12 },
 ];
 
-type DeadLetterNumbers = readonly number[] | AsyncIterable<number>;
+interface SelectedLetters {
+  readonly numbers: readonly number[];
+  readonly onError: typeof ignoreIfRemoved | undefined;
+}
 
-/**
- * Returns an error handler that ignores a dead letter that another operator has removed in the meantime. If the user
- * named the dead letter by number, its absence is still an error.
- */
-const ignoreIfRemoved =
-  (numbers: DeadLetterNumbers) =>
-  (error: unknown): undefined => {
-    const wasRemoved = error instanceof IsochronError && error.code === 'NOT_FOUND';
-    if (!wasRemoved || Array.isArray(numbers)) throw error;
-  };
+/** Ignores a dead letter that another operator has removed in the meantime. */
+const ignoreIfRemoved = (error: unknown): undefined => {
+  if (!(error instanceof IsochronError && error.code === 'NOT_FOUND')) throw error;
+};
 
 const resendAll = async (
   { output, clock }: Context,
   client: DeadLetterClient,
-  numbers: DeadLetterNumbers,
+  { numbers, onError }: SelectedLetters,
   event: Readonly<Record<string, unknown>> | undefined,
 ): Promise<ExitCode> => {
-  const resend = (number: number, waitMs: number) =>
-    client.resend(number, event, waitMs).catch(ignoreIfRemoved(numbers));
+  const resend = (request: ResendRequest) => client.resend(request, event).catch(onError);
   const letters: ResentLetter[] = [];
   for await (const letter of resendLetters(numbers, resend, () => clock.elapsed())) {
     letters.push(letter);
@@ -174,12 +170,12 @@ const resentLine = (letter: ResentLetter): string => {
 const discardAll = async (
   { output }: Context,
   client: DeadLetterClient,
-  numbers: DeadLetterNumbers,
+  { numbers, onError }: SelectedLetters,
 ): Promise<ExitCode> => {
   let discardedCount = 0;
-  for await (const number of numbers) {
-    if (await client.discard(number).catch(ignoreIfRemoved(numbers))) discardedCount++;
-  }
+  await inParallel(numbers, letterBatchSize, async (number) => {
+    if (await client.discard(number).catch(onError)) discardedCount++;
+  });
   output.result({ removed: discardedCount }, () => `${formatCount(discardedCount, 'dead letter')} discarded`);
   return exitCodes.ok;
 };

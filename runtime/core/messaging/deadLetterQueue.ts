@@ -123,6 +123,10 @@ export interface DeadLetterSource {
   readonly letters: StoredDeadLetters;
   /** A singleton has none. */
   readonly reading?: LaneLetters;
+  /** How many events `post` can take at once, without refusing or reordering them. */
+  readonly concurrentResendsMax?: number | undefined;
+  /** Calls `post` when it is the turn of a job in its lane. */
+  inTurn?<T>(token: string, post: () => Promise<T>): Promise<T>;
   post(token: string, key: string, event: AnyEventObject, options?: PostOptions): Promise<EventOutcome>;
 }
 

@@ -240,9 +240,10 @@ export class KeyedRouter {
         this.#onLongWait?.();
       if (failure !== 'away' && failure !== 'unreadable') continue;
       // Also fail the events that were queued before this batch was sent, because they have already waited for a full
-      // timeout.
-      while (queue.first !== undefined && queue.first.queuedAtMs <= startedAtMs && queue.first.stored === undefined)
-        this.#fail(queue.take() as QueuedEvent, failure);
+      // timeout. A resent dead letter also fails, because it must not overtake an earlier one that stays stored.
+      const failsToo = ({ queuedAtMs, stored, resent }: QueuedEvent): boolean =>
+        stored === undefined && (queuedAtMs <= startedAtMs || resent !== undefined);
+      while (queue.first !== undefined && failsToo(queue.first)) this.#fail(queue.take() as QueuedEvent, failure);
     }
     this.#queues.delete(token);
   }

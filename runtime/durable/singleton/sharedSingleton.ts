@@ -160,7 +160,8 @@ export class SharedSingleton implements ChildHandle {
         this.#storage = storage;
         this.#storageOpened.resolve(storage);
         const post: DeadLetterSource['post'] = (_token, _key, event, options = {}) => this.#resend(event, options);
-        this.deadLetters = { letters: storage.letters, definition, post };
+        // An append to the inbox that has to be retried could be overtaken by the next one.
+        this.deadLetters = { letters: storage.letters, definition, post, concurrentResendsMax: 1 };
         if (this.#exitReason === undefined) hooks.started();
         else void this.#releaseAndExit(this.#exitReason);
       },

@@ -2,6 +2,7 @@
 /** Lists the dead letters of keyed actors, which are kept until an operator retries or discards them. */
 import {
   type ListedLetter,
+  type ResendRequest,
   type ResentLetter,
   resendLetters,
   resendResultOf,
@@ -52,9 +53,9 @@ const resend = async (batch: readonly ListedLetter[]): Promise<undefined> => {
   [results, batchSize] = [[], batch.length];
   const names = new Map(batch.map((letter) => [letter.number, nameOf(letter)]));
   // A batch skips a dead letter that another operator has removed in the meantime.
-  const send = (number: number, waitMs: number) =>
-    client.resend(number, waitMs).catch(batch.length > 1 ? ignoreCode('NOT_FOUND') : undefined);
-  for await (const result of resendLetters(names.keys(), send, () => performance.now()))
+  const send = (request: ResendRequest) =>
+    client.resend(request).catch(batch.length > 1 ? ignoreCode('NOT_FOUND') : undefined);
+  for await (const result of resendLetters([...names.keys()], send, () => performance.now()))
     results = [...results, { ...result, name: names.get(result.number) }];
 };
 const resendAll = async (): Promise<undefined> => {

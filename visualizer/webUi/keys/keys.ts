@@ -98,8 +98,8 @@ export class KeyedActorClient {
     return checkLaneFilter(request, await askVerb(this.#bus, this.#node, 'actor.letters', request, options));
   }
 
-  resend(letter: number, waitMs: number): Promise<VerbReply<'actor.resend'>> {
-    const request = { id: this.id, letter, waitMs, by: auditClientName };
+  resend(letters: Omit<VerbRequest<'actor.resend'>, 'id'>): Promise<VerbReply<'actor.resend'>> {
+    const request = { id: this.id, ...letters, by: auditClientName };
     return askVerb(this.#bus, this.#node, 'actor.resend', request, resendOptions);
   }
 
