@@ -1,8 +1,8 @@
 /** How the CLI and the web UI call `actor.keys`. */
 import { IsochronError } from '../errors.ts';
-import { isPlainObject } from '../valueTypes.ts';
 import type { VerbReply, VerbRequest } from '../verbs.ts';
 import { checkLaneFilter } from './lanes.ts';
+import { looksLikeOperators } from './withoutSchemas.ts';
 
 type Request = VerbRequest<'actor.keys'>;
 type Reply = VerbReply<'actor.keys'>;
@@ -11,14 +11,6 @@ type Reply = VerbReply<'actor.keys'>;
 const progressIntervalMs = 1_000;
 /** The timeout is long because a reply with details reads the records of a whole page. */
 const requestOptions = { timeoutMs: 15_000 };
-
-/** The operators of `where`, and those of common database clients, which must be refused. */
-const operatorPattern = /^(\$\w+|[gl]te?|eq|neq?|equals|not|in|notIn|between|like|contains|startsWith|endsWith)$/;
-
-export const looksLikeOperators = (value: unknown): boolean => {
-  const names = isPlainObject(value) ? Object.keys(value as object) : [];
-  return names.length > 0 && names.every((name) => operatorPattern.test(name));
-};
 
 /** @throws if the process has found nothing because it took operators for a value */
 const checkOperators = ({ where = {} }: Request, reply: Reply): Reply => {

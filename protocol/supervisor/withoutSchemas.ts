@@ -1,4 +1,5 @@
 /** Helpers and limits that the CLI and the web UI need without loading the schemas in `verbs.ts`. */
+import { isPlainObject } from '../valueTypes.ts';
 
 /** Formats a state value on one line: `a.b` for nested states and `a(b | c)` for parallel ones. */
 export const stateText = (value: unknown): string => {
@@ -58,3 +59,11 @@ export const describeFunction = (fn: { readonly name: unknown }): string => {
 
 /** How many of the actors in one list come with their pending work, for which each record has to be read. */
 export const actorsWithWorkMax = 200;
+
+/** The operators of `where`, and those of common database clients, which must be refused. */
+const operatorPattern = /^(\$\w+|[gl]te?|eq|neq?|equals|not|in|notIn|between|like|contains|startsWith|endsWith)$/;
+
+export const looksLikeOperators = (value: unknown): boolean => {
+  const names = isPlainObject(value) ? Object.keys(value as object) : [];
+  return names.length > 0 && names.every((name) => operatorPattern.test(name));
+};

@@ -1,6 +1,6 @@
 /** One context field of `durable.index` for each indexed actor. The values are kept as CBOR, outside the heap. */
 import { isDeepStrictEqual } from 'node:util';
-import { looksLikeOperators } from '../../../../protocol/supervisor/keyListing.ts';
+import { looksLikeOperators } from '../../../../protocol/supervisor/withoutSchemas.ts';
 import { CborItem } from '../../../../storage/cborItem.ts';
 import { encodePlain } from '../../../../storage/cborWriter.ts';
 import { ByteColumn } from '../../../../storage/offHeap/byteColumn.ts';

@@ -1,7 +1,7 @@
 /** Turns a condition of `where` into a test of the index's rows. Operands are checked against the stored values. */
 import { isDeepStrictEqual } from 'node:util';
 import { ownValue } from '../../../../protocol/ownValue.ts';
-import { looksLikeOperators } from '../../../../protocol/supervisor/keyListing.ts';
+import { looksLikeOperators } from '../../../../protocol/supervisor/withoutSchemas.ts';
 import { isPlainObject } from '../../../../protocol/valueTypes.ts';
 import { emitWarningOnce } from '../../../../protocol/warnings.ts';
 import { isStorable } from '../../../core/state/values.ts';
