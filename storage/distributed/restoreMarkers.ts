@@ -24,7 +24,9 @@ export class RestoreMarkers {
 
   async read(): Promise<{ readonly markers: readonly RestoreMarker[]; readonly revision: number }> {
     const { value, revision = 0 } = (await this.#bucket.get(key).catch(undefinedIfMissing)) ?? {};
-    return { markers: value?.length ? z.array(restoreMarkerSchema).parse(JSON.parse(fromUtf8(value))) : [], revision };
+    const markers = value?.length ? z.array(restoreMarkerSchema).parse(JSON.parse(fromUtf8(value))) : [];
+    // The restore of an empty backup changes nothing. Its marker overlaps no namespace, so `set` would never remove it.
+    return { markers: markers.filter(({ namespaces }) => namespaces.length > 0), revision };
   }
 
   /** Returns the unfinished restores of these namespaces, or by default of all. */

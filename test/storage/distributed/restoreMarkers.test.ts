@@ -33,3 +33,11 @@ test('of two concurrent updates, one fails', () =>
     const stored = await new Bucket(connect(), actorsBucket('local')).get('restores');
     expect(JSON.parse(new TextDecoder().decode(stored?.value))).toEqual([markerOf('a')]);
   }));
+
+test('the restore of an empty backup leaves no marker, which would block all later backups', () =>
+  onMemoryBroker(2, async ({ connect }) => {
+    const markers = new RestoreMarkers(connect(), 'local');
+    await markers.set([], markerOf());
+    await markers.set([], undefined);
+    expect(await markers.find()).toEqual([]);
+  }));
