@@ -1,5 +1,7 @@
 /** `bench -- keyed` measures keyed actors and durable jobs. Each part is described in its own file. */
 import { defineBench } from '../report.ts';
+import { benchmarkCatchUp, benchmarkPass } from './feed.ts';
+import { benchmarkFollowedRate } from './followedRate.ts';
 import { benchmarkBacklog, benchmarkLanes } from './lanes.ts';
 import { benchmarkListing } from './listing.ts';
 import { benchmarkNeighbour } from './neighbour.ts';
@@ -53,6 +55,9 @@ const parts = {
   heap: benchmarkSmallHeap,
   lanes: benchmarkLanes,
   backlog: benchmarkBacklog,
+  catchUp: benchmarkCatchUp,
+  pass: benchmarkPass,
+  followed: benchmarkFollowedRate,
 };
 
 export const keyedBench = defineBench<Plan>('keyed', parts, (isQuick, logProgress) => ({

@@ -1,5 +1,9 @@
 /** The types that the parts of `bench -- keyed` share with their trial processes. */
 
+export type StorageLocation =
+  | { readonly store: string }
+  | { readonly name: string; readonly nats: { readonly servers: string } };
+
 export interface WorkloadSize {
   readonly rounds: number;
   readonly warmUpMs: number;
@@ -22,6 +26,13 @@ export interface WorkloadSize {
 export interface Plan {
   readonly size: WorkloadSize;
   readonly logProgress: (line: string) => void;
+}
+
+/** A store that outlives the processes of several trials. */
+export interface FilledStore {
+  readonly location: StorageLocation;
+  readonly count: number;
+  readonly cursorFile: string;
 }
 
 /** The measurements of one trial, by name. */

@@ -14,8 +14,8 @@ import { connectJetStream } from '../../storage/jetstream/connection.ts';
 import { BenchError, type PartResult } from '../report.ts';
 import { cartMachine } from './cart.ts';
 import { KeyRange, runClosedLoop } from './load.ts';
-import type { Plan, TrialResults, WorkloadSize } from './plan.ts';
-import { createCartClient, defineCart, prepareStorage, type StorageLocation, startSystem } from './systems/isochron.ts';
+import type { Plan, StorageLocation, TrialResults, WorkloadSize } from './plan.ts';
+import { createCartClient, defineCart, prepareStorage, startSystem } from './systems/isochron.ts';
 import { startNatsCluster } from './testbed.ts';
 import { runOnStorages } from './trials.ts';
 

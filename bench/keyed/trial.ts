@@ -1,6 +1,8 @@
 /**
  * The child process of one trial. It generates the load for the system under test, and sends the results to its parent.
  */
+import { catchUpTrial, passTrial } from './feed.ts';
+import { followedTrial } from './followedRate.ts';
 import { backlogTrial, lanesTrial } from './lanes.ts';
 import { neighbourTrial } from './neighbour.ts';
 import { overloadTrial, serviceQueueCapacity } from './overload.ts';
@@ -14,7 +16,7 @@ import type { Storage } from './systems/isochron.ts';
 import type { Trial } from './trials.ts';
 import { workflowContestants } from './workflows.ts';
 
-const { part, system, directory, size } = JSON.parse(process.argv[2] ?? '') as Trial & {
+const { part, system, directory, size, filledStore } = JSON.parse(process.argv[2] ?? '') as Trial & {
   readonly directory: string;
   readonly size: WorkloadSize;
 };
@@ -32,6 +34,9 @@ const run = (): Promise<TrialResults> => {
   if (part === 'heap') return smallHeapTrial(directory, system, size);
   if (part === 'lanes') return lanesTrial(directory, system as Storage, size);
   if (part === 'backlog') return backlogTrial(directory, system as Storage, size);
+  if (part === 'catchUp') return catchUpTrial(filledStore!);
+  if (part === 'pass') return passTrial(filledStore!);
+  if (part === 'followed') return followedTrial(directory, system as Storage, size);
   if (part === 'scale') return scaleTrial(directory, system as Storage, size);
   return overloadTrial(directory, system as Storage, size, part === 'capacity' ? serviceQueueCapacity : undefined);
 };

@@ -2,7 +2,7 @@
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import { BenchError, type Figure, figure, type PartResult } from '../report.ts';
-import type { Plan, TrialResults } from './plan.ts';
+import type { FilledStore, Plan, TrialResults } from './plan.ts';
 import { modulePath, networkIsolationArgs, whyFsyncUnavailable, withDirectory } from './testbed.ts';
 
 export interface Trial {
@@ -18,17 +18,21 @@ export interface Trial {
     | 'neighbour'
     | 'heap'
     | 'lanes'
-    | 'backlog';
+    | 'backlog'
+    | 'catchUp'
+    | 'pass'
+    | 'followed';
   readonly system: string;
   /** Whether the trial and its servers run in a network namespace that has only a loopback interface. */
   readonly isOffline?: boolean;
   /** The limit of the trial's heap. By default, Node.js chooses it. */
   readonly heapMb?: number;
+  readonly filledStore?: FilledStore;
 }
 
-const runTrial = ({ part, system, isOffline, heapMb }: Trial, { size }: Plan): Promise<TrialResults> =>
+const runTrial = ({ part, system, isOffline, heapMb, filledStore }: Trial, { size }: Plan): Promise<TrialResults> =>
   withDirectory(async (directory) => {
-    const child = fork(modulePath('trial'), [JSON.stringify({ part, system, directory, size })], {
+    const child = fork(modulePath('trial'), [JSON.stringify({ part, system, directory, size, filledStore })], {
       execPath: isOffline ? 'unshare' : process.execPath,
       execArgv: [
         ...(isOffline ? [...networkIsolationArgs, process.execPath] : []),

@@ -18,13 +18,11 @@ import { createSystem } from '../../../runtime/system/createSystem.ts';
 import { connectJetStream } from '../../../storage/jetstream/connection.ts';
 import { BenchError } from '../../report.ts';
 import { type CartClient, cartMachine } from '../cart.ts';
+import type { StorageLocation } from '../plan.ts';
 import { kill, modulePath, monitorChild, startNats } from '../testbed.ts';
 import { jobConcurrency, jobRetentionMs, type OpenQueue } from '../workloads.ts';
 
 export type Storage = 'SQLite' | 'NATS';
-export type StorageLocation =
-  | { readonly store: string }
-  | { readonly name: string; readonly nats: { readonly servers: string } };
 
 export const defineCart = (name: string) => defineActor({ name, machine: cartMachine, durable: { version: 1 } });
 export const cart = defineCart('cart');
