@@ -3,7 +3,7 @@
  *
  * `SEEDS=1-500 npm run test:long -- --mode built durableSimulation`
  */
-import { expect, onTestFinished, test } from 'vitest';
+import { test } from 'vitest';
 import { simulateBugs } from '../support/durable/simulation/bugs/simulate.ts';
 import { simulateDeployments } from '../support/durable/simulation/deployments/simulate.ts';
 import { simulate } from '../support/durable/simulation/simulate.ts';
@@ -11,27 +11,9 @@ import { simulateDeliveryLog } from '../support/storage/deliveryLogSimulation.ts
 import { simulateLease } from '../support/storage/leaseSimulation.ts';
 import { simulateLinks } from '../support/storage/linkSimulation.ts';
 import { simulateYear } from '../support/storage/yearSimulation.ts';
-import { scaled } from './scale.ts';
+import { selectSeeds } from './seeds.ts';
 
-const [first = 1, last = first] = (process.env.SEEDS ?? `1-${scaled(250)}`).split('-').map(Number);
-const seedsPerTest = 250;
-const starts = Array.from({ length: 1 + (last - first) / seedsPerTest }, (_, index) => first + index * seedsPerTest);
-
-type Workload = (seed: number, onTrace?: (line: string) => void) => Promise<readonly string[]>;
-
-const expectNoViolations = async (workload: Workload, start: number): Promise<void> => {
-  // Faults create thousands of errors, and only a single seed needs their stack traces.
-  const { stackTraceLimit } = Error;
-  if (first !== last) Error.stackTraceLimit = 0;
-  onTestFinished(() => void Object.assign(Error, { stackTraceLimit }));
-  const trace: string[] = [];
-  for (let seed = start; seed <= Math.min(last, start + seedsPerTest - 1); seed++) {
-    const onTrace = first === last ? (line: string) => trace.push(line) : undefined;
-    const violations = await workload(seed, onTrace).catch((error: Error) => [error.stack]);
-    expect.soft(violations, `seed ${seed}`).toEqual([]);
-  }
-  if (trace.length > 0) process.stdout.write(`${trace.join('\n')}\n`);
-};
+const { starts, expectNoViolations } = selectSeeds(250);
 
 test.each(starts)('the bank stays safe under faults and recovers, from seed %i', (start) =>
   expectNoViolations(async (...run) => (await simulate(...run)).violations, start),

@@ -106,6 +106,8 @@ export class MemoryBrokerServer implements StreamHost {
   /** Tests must set this field before any simulated process starts. */
   shardCount: number | undefined;
   fileBytes: number | undefined;
+  /** Observes every message that a stream stores. */
+  onAppend: StreamHost['onAppend'];
   readonly #exactSubscribers = new Map<string, Set<Subscriber>>();
   readonly #wildcardSubscribers = new Set<Subscriber>();
   #offsetMs = 0;

@@ -72,6 +72,7 @@ export class LoggedMessage implements StoredMessage {
 
 export interface StreamHost {
   readonly fileBytes?: number | undefined;
+  readonly onAppend?: ((message: NewMessage) => void) | undefined;
   now(): number;
   elapsed(): number;
 }
@@ -135,6 +136,7 @@ export class StreamLog {
     this.#discardWhile(
       () => this.#messages.size > (maxMessages ?? this.#messages.size) || this.#bytes > (maxBytes ?? this.#bytes),
     );
+    this.#host.onAppend?.(message);
     for (const wake of [...this.waiting]) wake();
     return logged.seq;
   }

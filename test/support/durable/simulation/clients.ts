@@ -5,7 +5,8 @@ import { eventTimeoutMs } from '../../../../runtime/durable/activation/retryBudg
 import { wasHandled } from '../sends.ts';
 import { type AccountEvent, account, accountKeys, auditor, holdMs, statement } from './bank.ts';
 import { deletions } from './deletions.ts';
-import type { BankProcess, Environment, Incarnation } from './process.ts';
+import type { BankProcess, Environment } from './process.ts';
+import type { Incarnation } from './service.ts';
 
 export interface Sent {
   /** An account's key, or `auditor`. */

@@ -4,9 +4,9 @@ import { leaderStepDownMs } from '../../../../storage/distributed/deposedLeader.
 import { shardNumbersOf } from '../../../../storage/distributed/layout.ts';
 import type { BrokerFaults } from '../../broker/brokerServer.ts';
 import type { StreamLog } from '../../broker/streamLog.ts';
-import type { BankProcess, Environment } from './process.ts';
+import type { Service, Surroundings } from './service.ts';
 
-type Fault = (target: BankProcess, forMs: number, environment: Environment) => void;
+export type Fault = (target: Service, forMs: number, environment: Surroundings) => void;
 
 const hourMs = 3_600_000;
 /** Stored timers follow the server's clock, so a backward jump delays them by design. */
@@ -131,7 +131,7 @@ const storageLimit =
   };
 
 /** Returns the saved watermarks as pairs of a source and a sequence number. */
-const savedMarks = (server: Environment['server']): (readonly [source: string, seq: number])[] => {
+const savedMarks = (server: Surroundings['server']): (readonly [source: string, seq: number])[] => {
   const bucket = 'isochron-local-actors';
   return ['account', 'auditor', 'statement'].flatMap((actor) => {
     const saved = server.streams.get(`KV_${bucket}`)?.last(`$KV.${bucket}.watermarks.${actor}`);

@@ -287,7 +287,10 @@ class Simulation {
     const { entries: auditorEntries = {} } = auditorRecordOn(server) ?? {};
     const accounts = await readAccounts(this.#clients.pick(this.#systems));
     for (const { current } of this.#processes)
-      if (current.watched !== undefined && !isDeepStrictEqual(current.watched, accounts.get(watchedKey)))
+      if (
+        current.program.watched !== undefined &&
+        !isDeepStrictEqual(current.program.watched, accounts.get(watchedKey))
+      )
         return `the subscription in ${current.name} is stale`;
     const stateKey = `actor.${auditor.name}`;
     const audited =
