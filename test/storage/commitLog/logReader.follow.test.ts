@@ -1,5 +1,5 @@
 /** A follower skips the records that it has visited, and either finds every deletion or reports its position as lost. */
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { shardNames } from '../../../storage/commitLog/names.ts';
 import { reshard } from '../../../storage/commitLog/resharding.ts';
 import { findDataLosses } from '../../../storage/distributed/losses.ts';
@@ -44,6 +44,21 @@ test('checkpoints and erasures repeat nothing, and do not hide a later deletion'
       await owner.commit(`expired${round}`, undefined);
       await delay(network.clock, checkpointedMs);
       expect(await consume()).toEqual([`expired${round} deleted`]);
+    }
+  }));
+
+test('a follower does not fetch the checkpoints of changes that it has visited', () =>
+  onMemoryBroker(1, async (network) => {
+    const consume = createConsumer(network);
+    const owner = await joinStorage(network);
+    for (const round of [1, 2]) {
+      await owner.commit('a', `state ${round}`);
+      expect(await consume()).toEqual([`a state ${round}`]);
+      await delay(network.clock, checkpointedMs);
+      const scan = vi.spyOn(network.server.log(names.records.name), 'replicated');
+      expect(await consume()).toEqual([]);
+      expect(scan).not.toHaveBeenCalled();
+      scan.mockRestore();
     }
   }));
 
