@@ -7144,7 +7144,7 @@ components:
           description: Returns only actors that have, or do not have, an abandoned task, timer or schedule.
           type: boolean
         where:
-          description: Returns only actors with these values in the fields listed in `durable.index`.
+          description: For each field of `durable.index`, a value or [operators](keyed.md#query-actors), such as `gt`.
           type: object
           propertyNames:
             type: string
@@ -7186,6 +7186,9 @@ components:
           type: string
           minLength: 1
           maxLength: 128
+        hasOperators:
+          description: Confirms a `where`. Release 0.10 has no operators, and omits it.
+          type: boolean
         next:
           description: An opaque cursor for `after`. It is missing on the last page.
           type: string
@@ -7538,6 +7541,12 @@ components:
         letter:
           type: integer
           description: The `number` of the dead letter.
+        following:
+          description: Further dead letters to resend, in this order.
+          type: array
+          items:
+            type: integer
+            description: The `number` of the dead letter.
         event:
           description: Fields to replace in the event. The event type cannot be changed.
           type: object
@@ -7625,6 +7634,80 @@ components:
           type: array
           items:
             type: string
+        following:
+          description: Results for a prefix of `following`. The rest was not resent.
+          type: array
+          items:
+            type: object
+            properties:
+              outcome:
+                type: string
+                enum:
+                  - handled
+                  - refused
+                  - failed
+                  - unknown
+                description: "`handled`: the dead letter was processed and removed. `refused`: it cannot be resent now. `unknown`: there
+                  is no reply yet."
+              reason:
+                description: Why the event failed.
+                type: string
+              report:
+                description: What the event did. Absent if that is unknown, for example after a failover.
+                type: object
+                properties:
+                  effect:
+                    type: string
+                    enum:
+                      - transition
+                      - rejected
+                      - unhandled
+                      - deferred
+                      - rerun
+                      - failed
+                      - queued
+                    description: "`transition`: one was taken. `rejected`: every guard rejected the event. `unhandled`: the state has no
+                      transition for it. `deferred`: it waits for a later state. `rerun`: a failed task was started
+                      again. `failed`: it became a dead letter. `queued`: it has not been handled yet."
+                  from:
+                    description: The state value before the event.
+                  to:
+                    description: The state value after the event.
+                  reason:
+                    description: The reason for the dead letter, or `interrupted` for `actor.interrupt`.
+                    type: string
+                  error:
+                    description: The error that the actor threw.
+                    type: string
+                required:
+                  - effect
+              rerun:
+                description: "For a task or job that was started again: its result within `waitMs`."
+                type: object
+                properties:
+                  status:
+                    type: string
+                    enum:
+                      - finished
+                      - failed
+                      - running
+                  value:
+                    description: The actor's state value after the task or job has finished.
+                  letter:
+                    description: The number of the new dead letter.
+                    type: integer
+                  error:
+                    description: The new error.
+                    type: string
+                required:
+                  - status
+              ignoredFields:
+                description: The edited fields that had no effect, such as `type` or those that `accepts` strips or derives.
+                type: array
+                items:
+                  type: string
+            required:
+              - outcome
       required:
         - outcome
     ActorDiscardRequest:
