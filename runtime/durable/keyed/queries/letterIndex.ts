@@ -24,8 +24,8 @@ export class LetterIndex {
   readonly #numbersByKey = new Map<string, number[]>();
   /** The keys that are known to have had a letter since the last removal. */
   readonly #confirmedKeys = new Set<string>();
-  /** The keys whose letters have all been looked up since the last removal. */
-  readonly #exactKeys = new Set<string>();
+  /** How many letters the queue had lost when each listed key's numbers were last exact. */
+  readonly #exactAtByKey = new Map<string, number>();
   /** The newest letters that were read. While one is still there, the numbering up to it has not restarted. */
   readonly #landmarks: Pick<StoredDeadLetter, 'number' | 'atMs'>[] = [];
   #extent = emptyExtent;
@@ -52,10 +52,8 @@ export class LetterIndex {
     const extent = await this.#letters.extent();
     await this.#rewindToLandmark();
     const previous = extent.lastNumber < this.#extent.lastNumber ? emptyExtent : this.#extent;
-    if (previous === emptyExtent || removedCountOf(extent) !== removedCountOf(previous)) {
-      this.#confirmedKeys.clear();
-      this.#exactKeys.clear();
-    }
+    if (previous === emptyExtent) this.#exactAtByKey.clear();
+    if (previous === emptyExtent || removedCountOf(extent) !== removedCountOf(previous)) this.#confirmedKeys.clear();
     const landmarkNumber = this.#landmarks.at(-1)?.number;
     let number = landmarkNumber === undefined ? 0 : Math.max(landmarkNumber, previous.lastNumber);
     while (number < extent.lastNumber && extent.count > 0) {
@@ -85,14 +83,21 @@ export class LetterIndex {
   /** Updates the index, and returns the numbers of a key's letters, oldest first. */
   numbersOf(key: string): Promise<readonly number[]> {
     const list = async (): Promise<readonly number[]> => {
+      const wasIndexed = this.has(key);
       await this.update();
-      const numbers: number[] = [];
+      const removedCount = removedCountOf(this.#extent);
+      const exactAt = wasIndexed ? (this.#exactAtByKey.get(key) ?? Number.NaN) : removedCount;
+      const missingNumbers = new Set<number>();
+      // Letters are usually removed oldest first, so the search can end early, once it has found every removal.
       for (const number of this.#numbersByKey.get(key) ?? []) {
+        if (exactAt + missingNumbers.size === removedCount) break;
         await this.#turns.enter();
-        if (this.#exactKeys.has(key) || (await this.#letters.find(number)) !== undefined) numbers.push(number);
+        if ((await this.#letters.find(number)) === undefined) missingNumbers.add(number);
       }
-      if (this.has(key)) this.#numbersByKey.set(key, numbers);
-      if (numbers.length > 0) this.#exactKeys.add(key);
+      const numbers = this.#numbersByKey.get(key)?.filter((number) => !missingNumbers.has(number)) ?? [];
+      if (!this.has(key)) return numbers;
+      this.#numbersByKey.set(key, numbers);
+      this.#exactAtByKey.set(key, removedCount);
       return numbers;
     };
     this.#lastListing = this.#lastListing.then(list, list);
@@ -104,7 +109,7 @@ export class LetterIndex {
     if (this.#landmarks.push({ number, atMs }) > landmarksMax) this.#landmarks.shift();
     const key = this.#keyOf(letter);
     if (key === undefined) return;
-    this.#numbersByKey.set(key, [...(this.#numbersByKey.get(key) ?? []), number]);
+    if (this.#numbersByKey.get(key)?.push(number) === undefined) this.#numbersByKey.set(key, [number]);
     this.#confirmedKeys.add(key);
   }
 
