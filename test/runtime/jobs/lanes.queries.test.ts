@@ -1,7 +1,8 @@
 /** Queries, dead letters and metrics of a pool with lanes. */
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { createMachine } from 'xstate';
 import { defineActor, defineJob, type JobsOptions, jobs, keyed } from '../../../index.ts';
+import { ActorTable } from '../../../runtime/durable/keyed/queries/actorTable.ts';
 import { createDeployment, storageKinds } from '../../support/durable/deployment.ts';
 
 const order = defineActor({ name: 'order', machine: createMachine({}), durable: { version: 1 } });
@@ -50,6 +51,24 @@ describe.each(storageKinds)('on %s', (kind) => {
     expect(await totalOf({ lane: 'acme 2' })).toBe(2);
     expect(await totalOf({ lane: 'idle' })).toBe(0);
     expect(await totalOf({})).toBe(8);
+  });
+
+  test('keys reads only the jobs of its lane, however many that has', { tags: 'slow' }, async () => {
+    const { settle, system, hook, pool } = await open();
+    const sizes = { a: 700, b: 3, c: 1_100 };
+    for (const [name, length] of Object.entries(sizes)) {
+      const lane = pool.lane(name);
+      await settle(lane.pause());
+      await settle(Promise.all(Array.from({ length }, (_, id) => lane.submit('input', { id: `${id}` }))));
+    }
+    await settle(system.keys(hook));
+    const tokenAt = vi.spyOn(ActorTable.prototype, 'tokenAt');
+    onTestFinished(() => tokenAt.mockRestore());
+    for (const [lane, size] of Object.entries(sizes)) {
+      tokenAt.mockClear();
+      expect((await settle(system.keys(hook, { lane }))).total).toBe(size);
+      expect(tokenAt).toHaveBeenCalledTimes(size);
+    }
   });
 
   test('dead letters are listed by lane, also after removals and new failures', async () => {

@@ -128,6 +128,16 @@ export class ActorTable {
     });
   }
 
+  /** Visits the rows whose keys continue a prefix. They are adjacent in the order by key. */
+  async forEachWithPrefix(prefix: string, turns: Turns, visit: (row: number) => void): Promise<void> {
+    for (const block of await this.rowsAfter('key', { key: prefix, atMs: 0 }, turns)) {
+      const isOutside = (row: number): boolean => !this.keyAt(row).startsWith(prefix);
+      const count = block.slice(-1).some(isOutside) ? block.findIndex(isOutside) : block.length;
+      await forEachRow(turns, count, (index) => visit(block[index] ?? 0));
+      if (count < block.length) return;
+    }
+  }
+
   #createOrder(order: Order): SortedRows {
     const sign = timeSigns[order];
     const tokens = this.#tokens.texts;

@@ -16,7 +16,7 @@ import type { KeyedActorSummary, KeyStatus, KeysPage, KeysQuery } from '../../..
 import { DefinitionError } from '../../../options/definitionError.ts';
 import { isValidKey } from '../../keyEscaping.ts';
 import { keyOf, tokenOf } from '../../record.ts';
-import { checkLane, isLaneRecord, laneOfToken, parseLaneKey } from '../laneKeys.ts';
+import { checkLane, isLaneRecord, laneKeyPrefixOf, laneOfToken, parseLaneKey } from '../laneKeys.ts';
 import { ActorTable, type IndexedActor, type Order, type Position } from './actorTable.ts';
 import { decodeTimeCursor, encodeCursor } from './cursors.ts';
 import type { FieldColumn } from './fieldColumn.ts';
@@ -165,7 +165,7 @@ export class KeyIndex implements RecordVisitor {
       if (isWanted) total += shared.count;
     });
     let matches: Matches = { total, has: (row) => isWantedState[table.states.idAt(row)] === true };
-    if (total > 0 && rowTests.length > 0) matches = await this.#narrow(matches, rowTests);
+    if (total > 0 && rowTests.length > 0) matches = await this.#narrow(matches, rowTests, query.lane);
     if (matches.total === 0 && state !== undefined && jobTest === undefined) this.#checkState(state);
     return matches;
   }
@@ -192,15 +192,17 @@ export class KeyIndex implements RecordVisitor {
     return tests;
   }
 
-  async #narrow({ has }: Matches, tests: readonly RowTest[]): Promise<Matches> {
+  async #narrow({ has }: Matches, tests: readonly RowTest[], lane: string | undefined): Promise<Matches> {
     const isMatch = new Uint8Array(this.#table.size);
     let total = 0;
-    await forEachRow(this.#turns, isMatch.length, (row) => {
+    const visit = (row: number): void => {
       if (!has(row)) return;
       for (const test of tests) if (!test(row)) return;
       isMatch[row] = 1;
       total++;
-    });
+    };
+    if (lane === undefined) await forEachRow(this.#turns, isMatch.length, visit);
+    else await this.#table.forEachWithPrefix(laneKeyPrefixOf(lane), this.#turns, visit);
     return { total, has: (row) => isMatch[row] === 1 };
   }
 
