@@ -111,8 +111,9 @@ export class DeferredEvents {
       if (nextEntry === undefined) return;
       this.#entries = this.#entries.filter((entry) => entry !== nextEntry);
       this.#durable?.stageDeferred(encodedEvents(this.#entries));
-      // Without a transaction, the event is removed first, so that its actions run at most once.
-      if (!this.#isTransactional) this.#durable?.flushDeferred();
+      // Without a transaction, the event is removed first, so that its actions run at most once. A staging store commits
+      // the removal with its effect anyway, and need not encode the remaining events with each state.
+      if (!this.#isTransactional || this.#durable?.isStaging) this.#durable?.flushDeferred();
       this.replaying = nextEntry.envelope;
       deliver(nextEntry);
       this.replaying = undefined;

@@ -95,6 +95,15 @@ const contextsOf = (encoded: StoreValue): readonly unknown[] => {
   return [state.context, state[undefinedField], state.invoked?.map(machineSnapshotOf)];
 };
 
+const deferredEventBytes = new WeakMap<object, number>();
+
+const measureDeferred = (events: readonly StoreValue[], measure: Measure): number =>
+  events.reduce<number>((sum, event) => {
+    const bytes = deferredEventBytes.get(event as object) ?? measure(event);
+    deferredEventBytes.set(event as object, bytes);
+    return sum + bytes;
+  }, envelopeBytesMax);
+
 const reportedFindings = new WeakMap<object, Set<string>>();
 
 /** One finding may apply to thousands of actors, so it is logged only once for each machine. */
@@ -376,14 +385,22 @@ export class DurableState {
     }
   }
 
+  /** Whether the store commits all that one synchronous run has written together. */
+  get isStaging(): boolean {
+    return isStaging(this.#world.store);
+  }
+
   /** Makes the next write include these events, so that an event's removal and its effect are stored atomically. */
   stageDeferred(events: readonly StoreValue[]): void {
     this.#stagedDeferredEvents = events;
   }
 
-  /** Writes the staged deferred events, unless they were already written together with a state. */
+  /** Writes the staged deferred events. Their size lets a staging store encode them only once for each commit. */
   flushDeferred(): void {
-    if (this.#stagedDeferredEvents !== undefined) this.#put(this.#deferredKey, this.#stagedDeferredEvents);
+    const { store } = this.#world;
+    const events = this.#stagedDeferredEvents;
+    if (events === undefined) return;
+    this.#put(this.#deferredKey, events, isStaging(store) ? measureDeferred(events, store.measure) : undefined);
   }
 
   forgetDeferred(): void {
@@ -397,7 +414,7 @@ export class DurableState {
    */
   #put(key: string, entry: StoreValue, bytesMax = Number.POSITIVE_INFINITY): void {
     const { store } = this.#world;
-    const deferredEvents = this.#stagedDeferredEvents;
+    const deferredEvents = key === this.#deferredKey ? undefined : this.#stagedDeferredEvents;
     // An event is deferred in the middle of a dispatch, whose other entries must wait for its state.
     const stagedEntries = key === this.#deferredKey ? undefined : this.#allStagedEntries;
     try {

@@ -85,7 +85,27 @@ const measure = async (type, count) => {
   return costs;
 };
 
-const ratios = {};
+const door = defineActor({
+  name: 'door',
+  durable: { version: 1 },
+  defers: ['pass'],
+  machine: createMachine({
+    initial: 'closed',
+    states: { closed: { on: { open: 'open' } }, open: { on: { pass: {} } } },
+  }),
+});
+
+/** Each event is still looked at, but it must not be encoded again for each other one. */
+const measureRelease = async (fieldCount) => {
+  const system = await createSystem({ store: ':memory:', children: [keyed(door)], staysUp: true });
+  const ref = system.actor(door, 'a');
+  await Promise.all(indicesOf(200).map(() => ref.send({ type: 'pass', fields: indicesOf(fieldCount) })));
+  const calls = await countCalls(() => ref.send({ type: 'open' }));
+  await system.stop();
+  return calls;
+};
+
+const ratios = { 'release of larger deferred events': (await measureRelease(300)) / (await measureRelease(0)) };
 for (const type of ['machines', 'refs', 'timers', 'idempotentTasks', 'otherTasks']) {
   const [small, large] = [await measure(type, 30), await measure(type, 300)];
   for (const name of Object.keys(small)) ratios[`${name} with ${type}`] = large[name] / small[name];
