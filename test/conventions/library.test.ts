@@ -11,7 +11,7 @@ const libraryFolders = ['bus', 'client/remote', 'runtime', 'storage', 'timing'];
 /** The parts of `protocol/` that belong to the library. */
 const libraryProtocol = [
   ...['bytes', 'crypto', 'cryptoTypes', 'errors', 'exactNumbers', 'nkeys', 'ownValue', 'text', 'warnings'],
-  ...['commonJsBundle', 'hex', 'lazyZod', 'validity', 'valueTypes'],
+  ...['commonJsBundle', 'groupBy', 'hex', 'lazyZod', 'validity', 'valueTypes'],
   ...['declaration', 'health', 'libraryMethods', 'libraryOptions', 'optionNames', 'roles'],
   ...['identity/identity', 'identity/inverseSecret', 'identity/keySecrets', 'keyed', 'programs', 'supervisor'],
 ];
