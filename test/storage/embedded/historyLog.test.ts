@@ -8,7 +8,7 @@ import { counter } from '../../support/durable/counter.ts';
 import { createDeployment } from '../../support/durable/deployment.ts';
 import { unobserved } from '../../support/durable/memoryBroker.ts';
 
-test('the history of a 20 KB context takes one segment for 20 events', { tags: 'slow' }, async () => {
+test('the history of a 20 KB context takes two segments for 20 events', { tags: 'slow' }, async () => {
   const { start, settle } = createDeployment('a local store');
   const { system, store } = await start([keyed(counter, { historyMs: 1e6 })]);
   const note = Array.from({ length: 100 }, () => 'green tea '.repeat(20));
@@ -19,7 +19,8 @@ test('the history of a 20 KB context takes one segment for 20 events', { tags: '
     for (let i = 0; i < 45; i++) await actor.send({ type: 'add', by: 1 });
   };
   await settle(addAll());
-  expect(store.keys('past.')).toHaveLength(2);
+  // The step with the whole context moves to a segment before the others.
+  expect(store.keys('past.')).toHaveLength(4);
   // The one further write is the cutoff of the first sweep.
   expect(putAll).toHaveBeenCalledTimes(46);
   expect((await system.history(counter, 'a')).at(-1)?.snapshot.context).toEqual({ count: 45, note });
