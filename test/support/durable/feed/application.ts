@@ -2,7 +2,7 @@
 import { assign, setup } from 'xstate';
 import { defineActor, type PersistedState } from '../../../../index.ts';
 
-export const ringMs = 1_500;
+const ringMs = 1_500;
 export const keepMs = 1_000;
 
 export type OrderEvent = { type: 'add'; amount: number } | { type: 'arm' } | { type: 'close' };
