@@ -25,7 +25,8 @@ const faultNames = [
 
 /**
  * Records the commits. Returns a function that tells whether a deletion has followed a moment, and a record stream has
- * also dropped its oldest messages. The store then cannot know whether a tombstone was among them.
+ * also dropped its oldest messages. The store then cannot know whether a tombstone was among them. Without proven
+ * reads, it cannot tell when they were dropped either.
  */
 const observe = ({ server }: Surroundings, commits: Commits): Storage['mayHaveLostDeletion'] => {
   const logPrefixes = streamPairNumbers.map((pair) => describeLogStream(address, pair).prefix);
@@ -45,7 +46,7 @@ const observe = ({ server }: Surroundings, commits: Commits): Storage['mayHaveLo
   };
   return (moment) => {
     noticeDrops();
-    return deletedAt > moment && droppedAt > moment;
+    return deletedAt > moment && (droppedAt > moment || !server.provesReads);
   };
 };
 
