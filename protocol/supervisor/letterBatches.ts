@@ -1,5 +1,6 @@
 /** How the CLI and the web UI list and resend many stored dead letters. */
 import type { VerbReply, VerbRequest } from '../verbs.ts';
+import { letterBatchSize } from './withoutSchemas.ts';
 
 export type LetterPage = VerbReply<'actor.letters'>;
 export type ListedLetter = LetterPage['letters'][number];
@@ -8,8 +9,6 @@ type ResendReply = Omit<VerbReply<'actor.resend'>, 'following'>;
 export type ResentLetter = ResendReply & { readonly number: number };
 
 const pageSize = 100;
-/** How many dead letters are resent or discarded together, so that they share flushes. */
-export const letterBatchSize = 32;
 /** How long to wait for the results of one batch of tasks or jobs that have been started again. */
 const rerunWaitMs = 2_000;
 /** After this time, results are no longer awaited, so that many slow tasks do not run one by one. */

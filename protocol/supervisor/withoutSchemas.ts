@@ -1,6 +1,9 @@
 /** Helpers and limits that the CLI and the web UI need without loading the schemas in `verbs.ts`. */
 import { isPlainObject } from '../valueTypes.ts';
 
+/** How many dead letters are resent or discarded together, so that they share flushes. */
+export const letterBatchSize = 32;
+
 /** Formats a state value on one line: `a.b` for nested states and `a(b | c)` for parallel ones. */
 export const stateText = (value: unknown): string => {
   if (typeof value === 'string') return value;

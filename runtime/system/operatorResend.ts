@@ -4,10 +4,10 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { AnyEventObject } from 'xstate';
+import type { z } from 'zod';
 import { errorText } from '../../protocol/errors.ts';
-import type { EventReport, Rerun } from '../../protocol/supervisor/verbs.ts';
+import type { EventReport, Rerun, supervisorMethods } from '../../protocol/supervisor/verbs.ts';
 import { stateText } from '../../protocol/supervisor/withoutSchemas.ts';
-import type { VerbRequest } from '../../protocol/verbs.ts';
 import { pollUntil } from '../../timing/waiting.ts';
 import { callerOf, withCaller } from '../core/messaging/caller.ts';
 import type { DeadLetterSource, StoredDeadLetter } from '../core/messaging/deadLetterQueue.ts';
@@ -27,7 +27,7 @@ import {
 import { withoutSecrets } from '../observability/log/redact.ts';
 import type { RunningTree } from './runningTree.ts';
 
-type ResendRequest = Omit<VerbRequest<'actor.resend'>, 'event'>;
+type ResendRequest = z.infer<(typeof supervisorMethods)['actor.resend']['request']>;
 type Editor = (event: AnyEventObject) => EventEdits;
 
 /** The fields to replace in an event. */

@@ -11,7 +11,6 @@ import { checkLaneFilter, laneRequestOptions } from '../../../protocol/superviso
 import {
   type LetterPage,
   type ListedLetter,
-  letterBatchSize,
   listAllLetters,
   type ResendRequest,
   type ResentLetter,
@@ -20,6 +19,7 @@ import {
   resendSummary,
 } from '../../../protocol/supervisor/letterBatches.ts';
 import { resendText } from '../../../protocol/supervisor/reportText.ts';
+import { letterBatchSize } from '../../../protocol/supervisor/withoutSchemas.ts';
 import { inParallel } from '../../../storage/distributed/readAll.ts';
 import type { Arguments } from '../../arguments.ts';
 import type { Context } from '../../context.ts';
