@@ -9,6 +9,7 @@ import { errorText } from '../../protocol/errors.ts';
 import { Timeout } from '../../timing/timeout.ts';
 import { guardListener } from '../base/asyncContext.ts';
 import type { ChildHandle } from '../core/child/child.ts';
+import { deepCopy } from '../core/machine/deepCopy.ts';
 import type { MachineView } from '../core/machine/view.ts';
 import type { Observer, Viewer } from '../core/runtimeWorld.ts';
 import { idPartOf } from '../durable/record.ts';
@@ -112,8 +113,14 @@ export class Observers {
   observerOf(id: string): Observer | undefined {
     const observers = [...(this.#watchers.get(id) ?? [])];
     if (observers.length <= 1) return observers[0];
-    return (...observation) => {
-      for (const observe of observers) observe(...observation);
+    return (event, view, taken, isEmitted, sentEvent) => {
+      // A keyed actor's view belongs to its caller, who may change it. All copies are made before any caller runs.
+      const isCopied = view.version !== undefined && isEmitted !== true;
+      const views = observers.map((_, index) =>
+        isCopied && index > 0 ? (deepCopy({ ...view }) as MachineView) : view,
+      );
+      for (const [index, observe] of observers.entries())
+        observe(event, views[index] ?? view, taken, isEmitted, sentEvent);
     };
   }
 

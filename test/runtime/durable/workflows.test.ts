@@ -68,6 +68,16 @@ describe.each(storageKinds)('on %s', (kind) => {
     expect(resolveState.mock.calls.map(([{ value }]) => value)).toEqual(['finished']);
   });
 
+  test('a caller that changes its view does not change the view of another caller', async () => {
+    const { actor, settle } = await open();
+    const waits = [1, 2].map(async () =>
+      (await actor.waitFor(({ value }) => value === 'third')).context.done.splice(0),
+    );
+    actor.subscribe(({ context }) => context.done.push(9));
+    const [first, second, { view }] = await settle(Promise.all([...waits, actor.request(start, { until: 'third' })]));
+    expect([first, second, view?.context.done]).toEqual(Array(3).fill([0, 1]));
+  });
+
   test('every kind of wait returns plain data that equals what a subscriber sees', async () => {
     const { actor, system, settle } = await open();
     const seen = new Map();
