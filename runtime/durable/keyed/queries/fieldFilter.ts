@@ -17,7 +17,9 @@ type Ordered = number | bigint | string | Date;
 const toStoredType = (value: unknown, types: Types): unknown => {
   if ((typeof value !== 'string' && !Number.isSafeInteger(value)) || types.includes(typeOf(value))) return value;
   const text = String(value);
-  if (types.includes('Date') && /^\d{4}-\d\d-\d\d(T[\d:.]+(Z|[+-]\d\d:\d\d))?$/.test(text)) return new Date(text);
+  const [, date, day] = /^(\d{4}-\d\d-(\d\d))(?:T[\d:.]+(?:Z|[+-]\d\d:\d\d))?$/.exec(text) ?? [];
+  // `Date` would move a day such as 31 February into the next month.
+  if (types.includes('Date') && date) return new Date(new Date(date).getUTCDate() === Number(day) ? text : Number.NaN);
   return types.includes('BigInt') && /^-?\d+$/.test(text) ? BigInt(text) : value;
 };
 

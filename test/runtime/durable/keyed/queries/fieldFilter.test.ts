@@ -107,7 +107,8 @@ test('a caller that sends JSON can name dates and bigints, and receives the erro
   expect(await dates.findRemotely({ lt: '2027-01-02T01:00+01:00' })).toEqual(['0']);
   expect(await dates.findRemotely(day(2).toISOString())).toEqual(['1']);
   await expect(dates.findRemotely({ gt: '2027-01-01T12:00' })).rejects.toThrow('has the type String');
-  await expect(dates.findRemotely({ gt: '2027-13-01' })).rejects.toThrow('a valid Date');
+  for (const gt of ['2027-13-01', '2027-02-31'])
+    await expect(dates.findRemotely({ gt })).rejects.toThrow('a valid Date');
   const bigints = await setUp([5n, large, large + 1n]);
   expect(await bigints.findRemotely({ gt: `${large}` })).toEqual(['2']);
   expect(await bigints.findRemotely({ in: [5, `${large}`] })).toEqual(['0', '1']);
