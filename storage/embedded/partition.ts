@@ -197,8 +197,10 @@ export class LocalPartition implements Partition, Placement {
     return this.#dueEntries.findBatchEnd(afterMs, untilMs);
   }
 
-  /** A local store keeps no earlier versions of a record, so there is no background erasure to wait for. */
-  async erased(): Promise<void> {}
+  /** SQLite has overwritten the record, but its write-ahead log still has earlier versions. */
+  async erased(): Promise<void> {
+    this.#options.store.purgeLogSoon?.();
+  }
 
   /** Does nothing, because a local store has no other process with a newer version that could take over. */
   requireVersion(): void {}

@@ -136,6 +136,8 @@ export const applicationSchema = (file: string, onPostponed: (error: StoreError)
   },
   createOrMigrate: (db, isNew) => {
     db.pragma(`cache_size = -${applicationCacheKib}`);
+    // Every replaced state is overwritten, because its actor may be forgotten later.
+    db.pragma('secure_delete = ON');
     if (!isNew) return migrateIfPossible(file, db, onPostponed);
     // Locking the file has written its header, after which the setting takes effect only through a vacuum.
     db.exec(`${enableShrinkingSql}; VACUUM`);
