@@ -79,7 +79,7 @@ export interface RequestOptions<M extends AnyStateMachine = AnyStateMachine> {
   readonly input?: InputFrom<M> | undefined;
   /**
    * After the event has been handled, waits for this state or for this predicate to hold. The wait also ends when the
-   * actor finishes, so `'done'` waits for its `output`.
+   * actor finishes, so `'done'` waits for its `output`. It can miss a state that the actor leaves quickly.
    */
   readonly until?: StatePathOf<M> | 'done' | ((view: View<M>) => boolean) | undefined;
 }
