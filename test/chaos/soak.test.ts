@@ -17,12 +17,14 @@ it('finds errors, and lost or repeated work', () => {
   const lines = [
     { level: 'error', action: 'actor_failed' },
     ...['once', 'twice', 'twice'].map((order) => ({ action: 'order_shipped', order })),
+    ...['once', 'twice'].map((order) => ({ action: 'order_followed', order })),
     ...[7, 9].map((minute) => ({ action: 'report_written', minute })),
   ];
   expect(checkLogs(lines, ['once', 'twice', 'lost'])).toEqual([
     'errors logged as actor_failed: 1',
     'job twice ran 2 times',
     'job lost ran 0 times',
+    'the change feed missed order lost',
     'report 8 ran 0 times',
   ]);
 });

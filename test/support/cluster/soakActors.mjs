@@ -1,12 +1,18 @@
 /**
- * The `actors` module of the soak test. Validators place orders that a durable job ships, a singleton has a schedule,
- * and devices renew their tokens. Every side effect is logged, so that the runner can count it.
+ * The `actors` module of the soak test. Validators place orders that a durable job ships in one of several lanes, a
+ * singleton has a schedule, and devices renew their tokens. Every side effect is logged, so that the runner can count it.
  */
 import { actor, defineActor, defineJob, jobs, keyed, singleton, task } from 'isochron';
 import { askNode, nodeFacts } from 'isochron/node';
 import { setup } from 'xstate';
 
 const keepMs = 60_000;
+/** The lanes change every minute, so that any memory which an empty lane retains adds up. */
+const laneOf = (id) => {
+  const placedMs = Number(id.split('-').at(-1));
+  return `${Math.floor(placedMs / 60_000)}-${placedMs % 4}`;
+};
+const lanes = { concurrency: 1, rateLimit: { max: 2, perMs: 1_000 } };
 const withWork = setup({ actors: { work: task() } });
 const durableOptions = { durable: { version: 1 }, restore: { idempotent: true, retriesErrors: false } };
 
@@ -19,7 +25,7 @@ const ship = defineJob({
   },
 });
 
-const order = defineActor({
+export const order = defineActor({
   name: 'order',
   ...durableOptions,
   machine: withWork.createMachine({
@@ -31,7 +37,7 @@ const order = defineActor({
       shipped: { type: 'final' },
     },
   }),
-  effects: (world, id) => ({ work: (_input, signal) => world.pool(ship).run(id, { id, signal }) }),
+  effects: (world, id) => ({ work: (_input, signal) => world.pool(ship).lane(laneOf(id)).run(id, { id, signal }) }),
 });
 
 const reporter = defineActor({
@@ -76,5 +82,5 @@ const badge = periodic('badge', 60_000, async ({ bus, facts, log }) => {
 
 export const children = ({ role }) =>
   role === 'validator'
-    ? [keyed(order, { keepMs }), jobs(ship, { isolation: 'inline', keepMs }), singleton(reporter), actor(shop)]
+    ? [keyed(order, { keepMs }), jobs(ship, { isolation: 'inline', keepMs, lanes }), singleton(reporter), actor(shop)]
     : [actor(badge)];

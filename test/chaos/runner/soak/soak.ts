@@ -10,7 +10,7 @@ import { ScrapeHistory } from '../../../support/cluster/alertRules.ts';
 import { alertRulesFile, scrapeSamples } from '../alerts.ts';
 import { Machine } from '../machine.ts';
 import { SoakSite } from './soakSite.ts';
-import { countMessages, measureMachine } from './usage.ts';
+import { countMessages, measureConsumer, measureMachine } from './usage.ts';
 import { checkLogs, findTrends, loggedValues, quarterCount, type Reading, type Trend } from './verdict.ts';
 
 interface SoakOptions {
@@ -57,7 +57,8 @@ const playRounds = async (site: SoakSite, { clock, durationMs, onProgress, signa
     onProgress(`deployment ${rounds.length + 1} of ${roundCount}`);
     const round = playRound();
     const usage = await Promise.all(site.steadyMachines.map((machine) => measureMachine(machine, clock, round)));
-    const readings = [...usage.flat(), ...(await countMessages(site, site.machine('validator-1')))];
+    const messageCounts = await countMessages(site, site.machine('validator-1'));
+    const readings = [...usage.flat(), ...measureConsumer(site), ...messageCounts];
     appendFileSync(join(site.root, 'readings.ndjson'), `${JSON.stringify(readings)}\n`);
     rounds.push(readings);
   }

@@ -2,6 +2,8 @@
 import { randomBytes } from 'node:crypto';
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { createInterface } from 'node:readline';
+import { readNodeConfig, validatorStoreLogin } from '../../../../cluster/storeLogin.ts';
 import { until } from '../../../support/until.ts';
 import { checkoutDir, healthPort } from '../alerts.ts';
 import type { LogLine, Machine } from '../machine.ts';
@@ -17,12 +19,16 @@ const isValidator = ({ name }: Machine): boolean => name.startsWith('validator')
 const folderOf = ({ dir }: Machine): string => `${dir}.folder`;
 
 export class SoakSite extends Site {
+  /** The process of the change feed's consumer, which ends with the machine of validator-1. */
+  consumerPid = Number.NaN;
+  readonly consumerLines: LogLine[] = [];
+
   get steadyMachines(): readonly Machine[] {
     return steadyNames.map((name) => this.machine(name));
   }
 
   get lines(): readonly LogLine[] {
-    return this.machines.flatMap(({ lines }) => lines);
+    return [...this.machines.flatMap(({ lines }) => lines), ...this.consumerLines];
   }
 
   async start(): Promise<void> {
@@ -38,6 +44,18 @@ export class SoakSite extends Site {
       machine.start();
     }
     await this.#awaitHealth();
+    await this.#startConsumer(this.machine('validator-1'));
+  }
+
+  async #startConsumer(machine: Machine): Promise<void> {
+    const { dir, host } = machine;
+    await machine.next('order_placed');
+    const login = JSON.stringify(validatorStoreLogin(dir, readNodeConfig(dir)));
+    const consumer = host.start(process.execPath, [join(checkoutDir, 'test/support/cluster/soakConsumer.mjs'), login]);
+    this.consumerPid = consumer.pid ?? Number.NaN;
+    if (consumer.stdout !== null)
+      createInterface({ input: consumer.stdout }).on('line', (line) => this.consumerLines.push(JSON.parse(line)));
+    await until('the first batch of the change feed', () => this.consumerLines.find(({ rows }) => rows !== undefined));
   }
 
   /** Restarts the nodes gracefully, one at a time. */

@@ -7,7 +7,8 @@ import type { Clock } from '../../../../timing/clock.ts';
 import { checkoutDir } from '../alerts.ts';
 import type { Machine } from '../machine.ts';
 import type { Site } from '../site.ts';
-import type { Reading } from './verdict.ts';
+import type { SoakSite } from './soakSite.ts';
+import { loggedValues, type Reading } from './verdict.ts';
 
 /** These streams hold a folder's history, which is kept for longer than a run lasts. */
 const historyStreamPattern = /^(?:OBJ_)?replication-/;
@@ -40,6 +41,12 @@ export const measureMachine = async (machine: Machine, clock: Clock, round: Prom
     { name: `${name}: traffic, KB/s`, value: (readLinkBytes(machine) - startBytes) / durationMs, slack: 0 },
   ];
 };
+
+/** The table grows if the feed misses the deletions of expired orders. */
+export const measureConsumer = ({ consumerPid, consumerLines }: SoakSite): readonly Reading[] => [
+  ...readProcess('consumer', consumerPid),
+  { name: 'consumer: rows', value: Number(loggedValues(consumerLines, 'batch_applied', 'rows').at(-1)), slack: 10 },
+];
 
 const slackOf = (stream: string): number => {
   if (historyStreamPattern.test(stream)) return Number.POSITIVE_INFINITY;

@@ -54,10 +54,11 @@ const checkExactlyOnce = (
   return expected.flatMap((id) => (counts.get(id) === 1 ? [] : `${noun} ${id} ran ${counts.get(id) ?? 0} times`));
 };
 
-/** Lists the logged errors, and each job and scheduled event that did not run exactly once. */
+/** Lists the logged errors, each job and scheduled event that did not run exactly once, and what the feed missed. */
 export const checkLogs = (lines: readonly LogLine[], dueOrders: readonly unknown[]): readonly string[] => {
   const errors = lines.filter(({ level }) => level === 'error' || level === 'fatal');
   const minutes = loggedValues(lines, 'report_written', 'minute').map(Number);
+  const followedOrders = new Set(loggedValues(lines, 'order_followed', 'order'));
   const firstMinute = Math.min(...minutes);
   const dueMinutes = Array.from({ length: Math.max(...minutes) - firstMinute + 1 }, (_, index) => firstMinute + index);
   return [
@@ -66,6 +67,7 @@ export const checkLogs = (lines: readonly LogLine[], dueOrders: readonly unknown
     ),
     ...loggedValues(lines, 'order_refused', 'order').map((order) => `order ${order} was refused`),
     ...checkExactlyOnce('job', dueOrders, loggedValues(lines, 'order_shipped', 'order')),
+    ...dueOrders.flatMap((order) => (followedOrders.has(order) ? [] : `the change feed missed order ${order}`)),
     ...checkExactlyOnce('report', dueMinutes, minutes),
   ];
 };
