@@ -27,7 +27,6 @@ const statusByCode = {
   REGION_UNKNOWN: 404,
   /** The `isochron replicate serve` server does not accept this folder's key. */
   LOGIN_OVER: 403,
-  /** Some replicas must be upgraded before the operation is possible. */
   /** The folder is missing or has been replaced by a different one. Its disk may be unmounted. */
   FOLDER_AWAY: 503,
   /** Most files have disappeared at once. */

@@ -39,7 +39,7 @@ Durable actors | A process is killed | storage/sqlite/store.integration | loses 
 Durable actors | A process is killed | runtime/core/state/durable | with its state and context after a crash, a kill and a stop
 Durable actors | A disk is full or failing | runtime/core/state/durable.refusals | a full disk is logged once and does not stop the actor, which retries with each change
 Durable actors | A clock is wrong or jumps | runtime/core/state/durable | never waits longer than its full delay, even if the wall clock was set back
-Durable actors | A stale process or old data returns | runtime/core/state/durable.restarts | a version that returns after a rollback resumes from its own state
+Durable actors | A stale process or old data returns | runtime/core/state/durable.restarts | an actor does not start without its state, which stays unchanged
 Durable actors | An input causes a hang or crash | runtime/core/state/durable | with the state from before the event that crashed it
 
 Keys and tokens | A server stalls | actors/service/methods | keeps serving tokens while %s is stalled
