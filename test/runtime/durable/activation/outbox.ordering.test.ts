@@ -65,6 +65,27 @@ test("a task's events and requests wait only for earlier events to the same rece
   expect(sent).toEqual(['first', 'event to a', 'request to a']);
 });
 
+test.each([
+  ['with', 'a'],
+  ['without', 'b'],
+])("a task's unawaited events and requests keep their order, %s an earlier event in the outbox", async (_, to) => {
+  const { sent, commit, task } = setUp();
+  const types = ['send 1', 'request 2', 'send 3', 'request 4', 'request 5', 'send 6'];
+  const calls = types.map((type) => (type.startsWith('send') ? task.send(to, { type }) : task.request?.(to, { type })));
+  await commit();
+  await Promise.all(calls);
+  expect(sent.filter((type) => type !== 'first').map((type) => type.replace(' directly', ''))).toEqual(types);
+  expect(task.send(to, { type: 'later' })).toBe(true);
+});
+
+test('an event that waits behind a request is not sent once the outbox has closed', async () => {
+  const { outbox, sent, commit, task } = setUp({ bring: () => new Promise(() => {}) });
+  const calls = [task.request?.('a', { type: 'request' }), task.send('a', { type: 'event' })];
+  await commit();
+  outbox.close();
+  expect([await Promise.all(calls), sent]).toEqual([[{ outcome: 'failed', reason: 'stopped' }, false], []]);
+});
+
 test('a closed outbox sends nothing, and leaves its events to the next owner', async () => {
   const { outbox, sent, commit, task } = setUp();
   await commit(() => outbox.close());
