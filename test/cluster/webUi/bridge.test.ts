@@ -14,7 +14,7 @@ import { until } from '../../support/until.ts';
 import { openTab } from '../../support/web/tab.ts';
 
 /** Serves a web UI whose node `shop` replies to every request with the subject on which it arrived. */
-const serve = async (role: UiRole) => {
+const serve = async (role?: UiRole) => {
   const clock = createClock();
   const hub = new MemoryHub({ clock });
   const node = hub.attach('shop');
@@ -32,11 +32,18 @@ const serve = async (role: UiRole) => {
   };
   const getUpstream = () => ({ ...local, open });
   const programs = createProgramHub({ clock });
-  const { close, url } = await serveWebUi({ clock, cluster: undefined, role, getUpstream, programs, port: 0 });
+  const { close, url } = await serveWebUi({
+    clock,
+    cluster: undefined,
+    ...(role && { role }),
+    getUpstream,
+    programs,
+    port: 0,
+  });
   onTestFinished(close);
   const publish = (subject: string, text: string): void =>
     node.publish(`iso.v1.local.${subject}`, text, undefined, undefined);
-  return { address: `${url}/#${role}`, hub, publish, received, transports };
+  return { address: `${url}/#${role ?? ''}`, hub, publish, received, transports };
 };
 
 const words = (text: string): readonly string[] => text.trim().split(/\s+/);
@@ -79,6 +86,12 @@ test.each([
       allowed.includes(verb) ? { subject: subjectOf(verb) } : 'BUS_DENIED',
     );
   expect(received.sort()).toEqual(allowed.map(subjectOf).sort());
+});
+
+test('the tabs of a server without a role are viewers', async () => {
+  const tab = await openTab((await serve()).address);
+  expect(await tab.ask('shop', 'actor.send')).toBe('BUS_DENIED');
+  expect(await tab.ask('shop', 'epoch.get')).toEqual({ subject: 'iso.v1.local.ask.shop.viewer.epoch.get' });
 });
 
 const read = { type: 'ask', to: 'shop', verb: 'epoch.get', payload: {}, timeoutMs: 1_000 };

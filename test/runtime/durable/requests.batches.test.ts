@@ -141,6 +141,17 @@ test('no job of an ordered lane is resent after one whose outcome is unknown', a
   expect(send).toHaveBeenCalledTimes(1);
 });
 
+test("another lane's answer does not let a job overtake one whose outcome is unknown", async () => {
+  const { settle, queue } = await openWithLetters('a local store', 'ordered lanes');
+  const isInFirstLane = (key: string): boolean => key.startsWith('~lane-0~');
+  const send = vi
+    .spyOn(KeyedRouter.prototype, 'send')
+    .mockImplementation(async (_token, key) => (isInFirstLane(key) ? failed('away') : handled));
+  onTestFinished(() => send.mockRestore());
+  expect((await settle(queue.resendAll())).handled).toBeGreaterThan(0);
+  expect(send.mock.calls.filter(([, key]) => isInFirstLane(key))).toHaveLength(1);
+});
+
 test("a resent letter does not overtake an unanswered one in its actor's queue", async () => {
   const { clock, settle } = createDeployment();
   const router = new KeyedRouter(

@@ -86,6 +86,15 @@ describe.each(kinds)('%s', (_, childOf, storage) => {
     expect(await add('next', second)).toContain('durable.recover');
     expect(await add('next', { ...second, recover: (setAside) => setAside })).toBe(3);
   });
+
+  test('can still recover an unreadable state that an earlier `recover` has replaced', async () => {
+    const add = deploy();
+    const recover = (setAside: PersistedState) => setAside;
+    await add('open', { version: 1 });
+    for (const _ of [1, 2, 3]) await add('ready', { version: 1, unreadable: 'restart' });
+    expect(await add('next', { version: 2, renamed: { open: 'next' }, recover })).toBe(2);
+    expect(await add('last', { version: 3, renamed: { ready: 'last' }, recover })).toBe(4);
+  });
 });
 
 const definePayout = (usesKey = false) => {

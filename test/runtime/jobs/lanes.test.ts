@@ -1,8 +1,9 @@
 /** The direct rules of lanes. lanes.model.test.ts mixes them with faults. */
 
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { assign, setup } from 'xstate';
 import { action, actor, defineActor, defineJob, fromJob, jobs, keyed, type LaneOptions } from '../../../index.ts';
+import { KeyedUnit } from '../../../runtime/durable/keyed/keyedUnit.ts';
 import { delay } from '../../../timing/waiting.ts';
 import { createDeployment, type StorageKind, storageKinds } from '../../support/durable/deployment.ts';
 
@@ -157,6 +158,35 @@ describe.each(storageKinds)('on %s', (storage) => {
     await clock.advance(10_000);
     expect([started, (await settle(ref.snapshot())).context]).toEqual([[...ids, 'invoked'], { result: 'invoked' }]);
   });
+});
+
+test('a delayed job still has its priority when its delay ends', async () => {
+  const { start, started, settle, clock } = deploy('a local store');
+  const { pool, submit } = await start();
+  const lane = pool.lane('acme');
+  await settle(lane.pause());
+  await submit('acme', 'low');
+  await settle(lane.submit('high', { id: 'high', priority: 9, delayMs: 1_000 }));
+  await clock.advance(2_000);
+  await settle(lane.resume());
+  await clock.advance(1_000);
+  expect(started).toEqual(['high', 'low']);
+});
+
+test('a submission to an ordered lane waits for an earlier one that is being retried', async () => {
+  const { start, started, settle, clock } = deploy('a local store', { ordered: true });
+  const lane = (await start()).pool.lane('acme');
+  const submit = (id: string) => lane.submit(id, { id });
+  const lookAt = vi.spyOn(KeyedUnit.prototype, 'lookAt');
+  onTestFinished(() => lookAt.mockRestore());
+  for (const round of [1, 2]) {
+    const [first, second] = [submit(`first ${round}`), submit(`second ${round}`)];
+    lookAt.mockRejectedValueOnce(new Error('the owner is unreachable'));
+    await settle(first);
+    await settle(Promise.all([second, submit(`third ${round}`)]));
+    await clock.advance(1_000);
+    expect(started.splice(0)).toEqual([`first ${round}`, `second ${round}`, `third ${round}`]);
+  }
 });
 
 test("an action's submissions keep their order while no process runs the pool", async () => {

@@ -1,7 +1,9 @@
 /** The listeners of a keyed actor outlive the restarts of the child that hosts it. */
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { createMachine, emit } from 'xstate';
 import { defineActor, keyed } from '../../../index.ts';
+import { StoredActorReader } from '../../../runtime/durable/keyed/queries/storedActorReader.ts';
+import { delay } from '../../../timing/waiting.ts';
 import { createDeployment, storageKinds } from '../../support/durable/deployment.ts';
 
 const door = defineActor({
@@ -43,6 +45,24 @@ describe.each(storageKinds)('on %s', (kind) => {
     }
     expect(seen).toEqual(['open', 'closed', 'shut', 'open', 'closed', 'shut']);
     expect(versions).toEqual([...new Set(versions)]);
+  });
+
+  test('a slow read after a restart does not show an older state after a newer one', async () => {
+    const { ref, settle, clock, restart } = await open();
+    await settle(ref.send({ type: 'open' }));
+    const seen: unknown[] = [];
+    ref.subscribe(({ value }) => seen.at(-1) !== value && seen.push(value));
+    await clock.advance(19_000);
+    const { peek } = StoredActorReader.prototype;
+    const slowPeek = vi.spyOn(StoredActorReader.prototype, 'peek');
+    onTestFinished(() => slowPeek.mockRestore());
+    slowPeek.mockImplementationOnce(function (this: StoredActorReader, token) {
+      return peek.call(this, token).finally(() => delay(clock, 5_000));
+    });
+    await restart(0);
+    await clock.advance(10_000);
+    expect(await slowPeek.mock.results[0]?.value).toMatchObject({ value: 'open' });
+    expect(seen.slice(seen.indexOf('closed'))).toEqual(['closed']);
   });
 
   test.each([0, 30_000])('a wait continues after a downtime of %i ms', async (downtimeMs) => {

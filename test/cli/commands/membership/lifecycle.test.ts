@@ -77,6 +77,19 @@ test('a member that an earlier release has removed is found, and revoked when it
   expect([revoked(), findUnrevokedMembers(dir, snapshot())]).toEqual([keys, []]);
 });
 
+test('revoking a former member keeps the earlier revocations', async () => {
+  const { change, context, keysOf, revoked, snapshot } = await createSite({ devices: 1 });
+  const formerKeys: string[] = [];
+  for (const _ of [1, 2]) {
+    formerKeys.push(...keysOf('device-1'));
+    const opened = await openMembership(context);
+    const admin = loadAdministrator(context, {}, opened);
+    await replaceMembership(context, opened, signChange(context, opened, admin, withoutMember(snapshot(), 'device-1')));
+    await change({ action: 'add', operand: 'device-1', role: 'device' });
+    expect(revoked()).toEqual(formerKeys);
+  }
+});
+
 test.each([
   ['the default threshold becomes a majority', {}, {}, [2, 3]],
   ['a threshold of 1 from init is kept', { matThreshold: 1 }, {}, [1, 1]],

@@ -1,8 +1,10 @@
 /** A history lists every stored event, and only contexts that the actor has had. */
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { assign, createMachine } from 'xstate';
 import { defineActor, keyed } from '../../../../index.ts';
+import { LocalHistoryLog } from '../../../../storage/embedded/historyLog.ts';
 import { StoreError } from '../../../../storage/errors.ts';
+import { deferred } from '../../../../timing/promises.ts';
 import { createDeployment, type StorageKind, storageKinds } from '../../../support/durable/deployment.ts';
 
 const page = defineActor({
@@ -103,6 +105,26 @@ test('while only segments fail, that is logged, and no step builds on a lost one
   await settle(edit(2));
   expect((await readCounts()).slice(-2)).toEqual([burstLength + 2, burstLength + 3]);
   expect(logged('storage_failed')).toMatchObject([{ fields: { operation: 'history' } }]);
+});
+
+test('a burst is complete if it is committed while a failed segment is being written again', async () => {
+  const { settle, clock, edit, readCounts, refuse } = await open('a local store');
+  const repair = refuse('past.');
+  await settle(edit(1));
+  repair();
+  const { add } = LocalHistoryLog.prototype;
+  const released = deferred<void>();
+  const slowAdd = vi.spyOn(LocalHistoryLog.prototype, 'add');
+  onTestFinished(() => slowAdd.mockRestore());
+  slowAdd.mockImplementation(function (this: LocalHistoryLog, ...segment) {
+    return released.promise.then(() => add.apply(this, segment));
+  });
+  await settle(edit(1));
+  const burst = edit(burstLength);
+  await clock.advance(100);
+  released.resolve();
+  await settle(burst);
+  expect(await readCounts()).toEqual(countsUpTo(3 + burstLength));
 });
 
 test('a step that inherits a truncated field is marked too', async () => {

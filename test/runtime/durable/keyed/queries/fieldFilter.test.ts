@@ -105,6 +105,7 @@ test('a caller that sends JSON can name dates and bigints, and receives the erro
   const dates = await setUp([day(1), day(2), null]);
   expect(await dates.findRemotely({ gte: '2027-01-02' })).toEqual(['1']);
   expect(await dates.findRemotely({ lt: '2027-01-02T01:00+01:00' })).toEqual(['0']);
+  expect(await dates.findRemotely({ in: ['2027-01-01', day(2).toISOString()] })).toEqual(['0', '1']);
   expect(await dates.findRemotely(day(2).toISOString())).toEqual(['1']);
   await expect(dates.findRemotely({ gt: '2027-01-01T12:00' })).rejects.toThrow('has the type String');
   for (const gt of ['2027-13-01', '2027-02-31'])
