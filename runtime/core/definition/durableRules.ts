@@ -1,10 +1,10 @@
 /** Refuses the parts of a definition that could otherwise lose or repeat a side effect, or compute a wrong state. */
 import type { AnyStateMachine } from 'xstate';
 import { DefinitionError } from '../../options/definitionError.ts';
-import { actionsOf } from '../evolution/machineActions.ts';
+import { actionNameOf, actionsOf } from '../evolution/machineActions.ts';
 import { findJobLogic } from '../machine/taskLogic.ts';
 import { builtInActionOf, operandsOf, transitionsOf } from '../machine/xstatePrivate.ts';
-import { isInlineSource, machinesWithin, taskNamesOf } from '../state/actorSources.ts';
+import { findLogic, isInlineSource, machinesWithin, taskNamesOf } from '../state/actorSources.ts';
 import { stateNodesOf } from './machineNames.ts';
 import { isAsyncFunction, mustBeSynchronous } from './synchronous.ts';
 
@@ -30,6 +30,25 @@ export const requireIndexableFields = (actor: string, { config }: AnyStateMachin
       ? 'is a path. Only top-level fields can be indexed, so copy the value into one'
       : `is not a field of the initial context. Correct the name, or list an optional field there as \`${name}: undefined\``;
     throw new DefinitionError(actor, 'durable.index', `lists '${name}', which ${problem}`);
+  }
+};
+
+/** @throws DefinitionError for a name without an implementation. XState would skip the action, or never start the actor. */
+export const requireImplementations = (actor: string, machine: AnyStateMachine): void => {
+  const refusal = (part: string) =>
+    new DefinitionError(
+      actor,
+      'machine',
+      `uses ${part}, but does not implement it. Correct the name, or add it to setup()`,
+    );
+  for (const member of machinesWithin(machine)) {
+    for (const action of actionsOf(member)) {
+      const name = actionNameOf(action);
+      if (name !== undefined && member.implementations.actions[name] === undefined)
+        throw refusal(`the action '${name}'`);
+    }
+    for (const { src } of stateNodesOf(member.root).flatMap(({ invoke }) => invoke))
+      if (typeof src === 'string' && findLogic(member, src) === undefined) throw refusal(`the actor '${src}'`);
   }
 };
 

@@ -8,14 +8,20 @@ import { type BuiltInAction, builtInActionOf, transitionsOf } from '../machine/x
 import { originalOf } from '../state/actorSources.ts';
 import { createDummy } from './dummies.ts';
 
+/** Returns the name by which an action refers to its implementation, or undefined for an inline action. */
+export const actionNameOf = (action: unknown): string | undefined => {
+  const name = typeof action === 'object' ? (action as { readonly type?: unknown } | null)?.type : action;
+  return typeof name === 'string' ? name : undefined;
+};
+
 /** Returns the XState actions in a list, including those that it refers to by name. */
 export const resolveBuiltInActions = (
   machine: AnyStateMachine,
   actions: readonly unknown[],
 ): readonly BuiltInAction[] =>
   actions.flatMap((action) => {
-    const name = typeof action === 'object' ? (action as { readonly type?: string } | null)?.type : action;
-    return builtInActionOf(typeof name === 'string' ? machine.implementations.actions[name] : action) ?? [];
+    const name = actionNameOf(action);
+    return builtInActionOf(name === undefined ? action : machine.implementations.actions[name]) ?? [];
   });
 
 /** Returns the actions that a machine registers or uses, without those of its child machines. */

@@ -35,6 +35,16 @@ test.each<[string, AnyStateMachine, string]>([
   expect(() => define(machine, {})).not.toThrow();
 });
 
+test.each<[string, AnyStateMachine, string]>([
+  ['an entry action', createMachine({ entry: 'notfy' }), "the action 'notfy'"],
+  ["a transition's action", createMachine({ on: { pay: { actions: { type: 'notfy' } } } }), "the action 'notfy'"],
+  ['an invoked actor', createMachine({ invoke: { src: 'pya' } }), "the actor 'pya'"],
+  ["a child's action", createMachine({ invoke: { src: createMachine({ exit: 'notfy' }) } }), "the action 'notfy'"],
+])('%s without an implementation is refused', (_, machine, part) => {
+  expect(() => define(machine)).toThrow(`uses ${part}, but does not implement it`);
+  expect(() => define(machine, {})).not.toThrow();
+});
+
 test('jobs and callbacks need no listing', () => {
   const ship = fromJob(defineJob({ name: 'ship', run: () => {} }));
   expect(() => define(createMachine({ invoke: [{ src: ship }, { src: fromCallback(() => {}) }] }))).not.toThrow();
