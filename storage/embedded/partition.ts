@@ -72,6 +72,8 @@ export class LocalPartition implements Partition, Placement {
     const [firstKeys] = readKeyBatches(store, `${recordPrefix}${name}.`, 1);
     this.#ownerEntry = new OwnerEntry(options, firstKeys !== undefined);
     this.#crashSeenMs = this.#ownerEntry.hasPreviousOwnerCrashed ? clock.elapsed() : Number.NEGATIVE_INFINITY;
+    // The crash may have interrupted an erasure.
+    if (this.#ownerEntry.hasPreviousOwnerCrashed) store.purgeLogSoon?.();
     // A watchdog writes the event that hangs to this file before it kills the process.
     const verdictFile = store.path && `${store.path}-hung-${toFileName(name)}`;
     this.standIn = verdictFile ? { kind: 'local', verdictFile } : undefined;

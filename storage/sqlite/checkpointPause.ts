@@ -4,6 +4,7 @@
  * write-ahead log.
  */
 import { existsSync, realpathSync, rmSync, statfsSync, statSync } from 'node:fs';
+import type { Clock } from '../../timing/clock.ts';
 
 /** SQLite's default checkpoint threshold. */
 export const checkpointPages = 1_000;
@@ -12,6 +13,8 @@ export const checkpointPages = 1_000;
  * larger.
  */
 const pausedWalBytesMax = 256_000_000;
+/** An older request is that of a killed backup. A live one would only have to start its copy again. */
+const pauseMsMax = 900_000;
 
 export const pauseRequestPath = (file: string): string => `${realpathSync(file)}-copying`;
 
@@ -28,16 +31,18 @@ const isLogTooLarge = (file: string): boolean => {
 };
 
 /** Returns a function that tells whether checkpoints must be postponed. Call it before each transaction. */
-export const followPauseRequests = (path: string): (() => boolean) => {
+export const followPauseRequests = (path: string, clock: Clock | undefined): (() => boolean) => {
   if (path === ':memory:') return () => false;
   // Resolve the path once, because SQLite keeps its log beside a symbolic link's target, and the working directory may
   // change.
   const file = realpathSync(path);
   const requestPath = pauseRequestPath(file);
-  let isPaused = false;
+  const elapsedMs = (): number => clock?.elapsed() ?? 0;
+  let pausedAtMs: number | undefined;
   return () => {
-    if (isPaused && isLogTooLarge(file)) rmSync(requestPath, { force: true });
-    isPaused = existsSync(requestPath);
-    return isPaused;
+    if (pausedAtMs !== undefined && (elapsedMs() - pausedAtMs > pauseMsMax || isLogTooLarge(file)))
+      rmSync(requestPath, { force: true });
+    pausedAtMs = existsSync(requestPath) ? (pausedAtMs ?? elapsedMs()) : undefined;
+    return pausedAtMs !== undefined;
   };
 };

@@ -40,6 +40,12 @@ const journalSuffixes = ['-wal', '-journal'];
 export const openStoreCopy = (file: string): Pick<Store, 'get' | 'getOr' | 'keys' | 'close'> => {
   if (!existsSync(file)) throw new StoreError('STORE_UNREADABLE', file, 'there is no such file');
   const directory = mkdtempSync(join(tmpdir(), 'isochron-copy-'));
+  const remove = (): void => {
+    process.off('exit', remove);
+    removeCopy(directory);
+  };
+  // A command that is interrupted exits without closing the copy, which would keep data that is forgotten later.
+  process.on('exit', remove);
   try {
     const copy = join(directory, 'store');
     // The write-ahead log is beside the target of a symbolic link.
@@ -52,11 +58,11 @@ export const openStoreCopy = (file: string): Pick<Store, 'get' | 'getOr' | 'keys
       keys: (prefix) => store.keys(prefix),
       close: () => {
         store.close();
-        removeCopy(directory);
+        remove();
       },
     };
   } catch (error) {
-    removeCopy(directory);
+    remove();
     throw error;
   }
 };

@@ -75,7 +75,7 @@ export class Transactions {
     this.#file = file;
     this.#db = db;
     this.#clock = clock;
-    this.#isPauseRequested = followPauseRequests(file);
+    this.#isPauseRequested = followPauseRequests(file, clock);
     this.#checkCheckpoints = monitorCheckpoints(file, db, onCheckpointFailed);
     db.pragma(`journal_size_limit = ${retainedWalBytes}`);
   }

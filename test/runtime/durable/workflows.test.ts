@@ -74,7 +74,7 @@ describe.each(storageKinds)('on %s', (kind) => {
       (await actor.waitFor(({ value }) => value === 'third')).context.done.splice(0),
     );
     actor.subscribe(({ context }) => context.done.push(9));
-    const [first, second, { view }] = await settle(Promise.all([...waits, actor.request(start, { until: 'third' })]));
+    const [{ view }, first, second] = await settle(Promise.all([actor.request(start, { until: 'third' }), ...waits]));
     expect([first, second, view?.context.done]).toEqual(Array(3).fill([0, 1]));
   });
 

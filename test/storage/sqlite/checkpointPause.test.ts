@@ -6,7 +6,8 @@ import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { pauseRequestPath } from '../../../storage/sqlite/checkpointPause.ts';
 import { openStoreCopy } from '../../../storage/sqlite/copyStore.ts';
-import { openStore } from '../../../storage/sqlite/store.ts';
+import { openApplicationStore, openStore } from '../../../storage/sqlite/store.ts';
+import { testWorld } from '../../support/runtime/runtime.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
 const open = (file: string) => {
@@ -54,4 +55,24 @@ test('the request of a killed backup ends before the log fills the disk', () => 
   });
   store.put('a.b', 2);
   expect(existsSync(pauseRequestPath(file))).toBe(false);
+});
+
+test('the request of a killed backup postpones the erasure of the log for only a limited time', async () => {
+  const file = join(temporaryDirectory(), 'app.db');
+  const { clock } = testWorld();
+  const store = openApplicationStore(file, { clock });
+  onTestFinished(() => store.close());
+  const logBytesAfterWrite = async (): Promise<number> => {
+    store.put('a.b', clock.elapsed());
+    await clock.advance(600_000);
+    return fs.statSync(`${file}-wal`).size;
+  };
+  for (let backup = 0; backup < 2; backup++) {
+    writeFileSync(pauseRequestPath(file), '');
+    store.purgeLogSoon?.();
+    expect(await logBytesAfterWrite()).toBeGreaterThan(0);
+    expect(await logBytesAfterWrite()).toBeGreaterThan(0);
+    expect(await logBytesAfterWrite()).toBe(0);
+  }
+  expect(await logBytesAfterWrite()).toBeGreaterThan(0);
 });
