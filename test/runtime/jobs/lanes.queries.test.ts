@@ -123,6 +123,21 @@ describe.each(storageKinds)('on %s', (kind) => {
     await expect(settle(letters.list({ lane: 'acme', key: 'a' }))).rejects.toThrow('cannot be combined');
   });
 
+  test('the metrics can be read at every moment of a restart of the pool', async () => {
+    const { clock, settle, system, metrics, submit } = await open();
+    await submit('acme', 'a');
+    let isRestarted = false;
+    await settle(system.terminateChild('hook'));
+    const restart = system.restartChild('hook').finally(() => {
+      isRestarted = true;
+    });
+    for (let step = 1; !isRestarted; step++) {
+      expect(() => metrics.read()).not.toThrow();
+      await (step % 200 === 0 ? clock.advance(1) : undefined);
+    }
+    await restart;
+  });
+
   test("the metrics show a pool's waiting jobs and the age of the oldest, without a label for its lanes", async () => {
     const { clock, settle, metrics, pool, submit } = await open({ workers: 1 });
     const scrape = async () => {
