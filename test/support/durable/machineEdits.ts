@@ -46,8 +46,11 @@ export const makeRealistic = (draft: Draft): void => {
       state.after[(delay % (3 * tickMs)) + tickMs] = { actions: [() => draft.outside.effects.push(`${name} reminds`)] };
     const addressed = listTransitions(state).flatMap(({ actions = [] }) => actions.map(({ to }: Untyped) => to));
     for (const invoke of state.invoke ?? []) if (!addressed.includes(invoke.id)) invoke.id = undefined;
-    for (const [index, transition] of listTransitions(state).entries())
-      transition.actions = [...(transition.actions ?? []), `${name} action ${index}`];
+    for (const [index, transition] of listTransitions(state).entries()) {
+      const action = `${name} action ${index}`;
+      draft.actions[action] = () => {};
+      transition.actions = [...(transition.actions ?? []), action];
+    }
   }
   draft.config.entry = [assign({ note: 1 }), ...draft.config.entry];
   if (draft.level > 0) return;
@@ -144,6 +147,7 @@ export const edits: Readonly<Record<string, Edit>> = {
   },
   'edit every action': {
     apply: ({ draft }) => {
+      draft.actions.audit = () => {};
       for (const { state } of listEditSites(draft))
         for (const { actions } of listTransitions(state)) actions.push('audit');
     },

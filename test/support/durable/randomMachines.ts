@@ -37,6 +37,7 @@ export interface Surroundings {
 /** The parts of a machine before it is created. `level` is 0 for the root machine. */
 export interface Draft {
   readonly config: Untyped;
+  readonly actions: Untyped;
   readonly actors: Untyped;
   readonly delays: Untyped;
   readonly level: number;
@@ -170,9 +171,9 @@ class Generator {
       on: { ...root.on, up: { guard: hasFuel, actions: this.#log('up') }, alarm: { actions: this.#log('alarm') } },
       output: ({ context }: Untyped) => ({ count: context.count, at: new Date(context.count), none: undefined }),
     };
-    const delays = {};
-    revise?.({ config, actors, delays, level, outside: this.#outside });
-    return setup({ actors, delays }).createMachine(config);
+    const [actions, delays] = [{}, {}];
+    revise?.({ config, actions, actors, delays, level, outside: this.#outside });
+    return setup({ actions, actors, delays }).createMachine(config);
   }
 
   #state(scope: Untyped, id: string, depth: number, targets: readonly string[]): Untyped {
