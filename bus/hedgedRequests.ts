@@ -28,6 +28,14 @@ export const hedgeHeader = ['Isochron-To', 'any'] as const;
 export const isHedge = (headers: FrameHeaders | undefined): boolean =>
   headers !== undefined && headers.get(hedgeHeader[0], 'insensitive') === hedgeHeader[1];
 
+/** A hedge's reply subject is that of its request, followed by this separator and the hedge's number. */
+const hedgeSeparator = '~';
+/** Returns the reply subject of the original request, given its own or that of one of its hedges. */
+export const originalReplySubject = (reply: string): string => {
+  const index = reply.indexOf(hedgeSeparator);
+  return index === -1 ? reply : reply.slice(0, index);
+};
+
 /** Returns whether another validator may succeed, because this one is unreachable or its actor is not running. */
 export const isRetryable = (error: unknown): boolean =>
   error instanceof IsochronError &&
@@ -40,7 +48,9 @@ interface HedgeOptions {
   /** The time within which this link cannot be expected to deliver a reply. */
   readonly linkDelayMs: number;
   readonly deadlines: Deadlines;
-  readonly publish: (to: string) => void;
+  /** The reply subject of the original request. */
+  readonly reply: string;
+  readonly publish: (to: string, reply: string) => void;
 }
 
 /** Sends a request to one validator after another until one replies. */
@@ -100,6 +110,8 @@ export class HedgedRequest {
     const to = this.#targets[this.#hedgesSent++ % this.#targets.length] ?? 'any';
     this.lastTarget = to;
     this.#scheduleNext();
-    this.#options.publish(to);
+    // The server permits one reply per subject, and logs an error for a second one. A stalled validator can receive
+    // several copies before it replies to the first, so each needs its own subject.
+    this.#options.publish(to, `${this.#options.reply}${hedgeSeparator}${this.#hedgesSent}`);
   }
 }

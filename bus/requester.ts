@@ -21,7 +21,7 @@ import {
   readErrorReply,
 } from './errors.ts';
 import { FailoverRequests, timeoutHeader } from './failoverRequests.ts';
-import { HedgedRequest, hedgeHeader } from './hedgedRequests.ts';
+import { HedgedRequest, hedgeHeader, originalReplySubject } from './hedgedRequests.ts';
 import { checkCustomSubject, type Subjects } from './subjects.ts';
 
 export const askTimeoutDefaultMs = 5_000;
@@ -191,12 +191,13 @@ export class Requester {
         linkDelayMs: this.#linkDelayMs(),
         timeoutMs,
         deadlines: this.#deadlines,
-        publish: (to) =>
+        reply,
+        publish: (to, hedgeReply) =>
           this.#transport.publish(
             this.#subjects.ask(to, outgoing.verb),
             data,
             [...(headers ?? []), hedgeHeader],
-            reply,
+            hedgeReply,
           ),
       });
     this.#transport.publish(outgoing.subject, data, headers, reply);
@@ -221,7 +222,7 @@ export class Requester {
   }
 
   #onReply(frame: Frame): void {
-    const id = Number(frame.subject.slice(this.#inbox.length));
+    const id = Number(originalReplySubject(frame.subject.slice(this.#inbox.length)));
     const pending = this.#pendingRequests.get(id);
     // This is a late or duplicate reply to a request that has already settled.
     if (pending === undefined) {

@@ -47,7 +47,7 @@ import {
 } from './discovery.ts';
 import { BadRequestError, errorReply, UnknownVerbError } from './errors.ts';
 import { parseTimeoutHeader } from './failoverRequests.ts';
-import { isHedge } from './hedgedRequests.ts';
+import { isHedge, originalReplySubject } from './hedgedRequests.ts';
 import { misdirectionAdvice, type Receiver } from './misdirected.ts';
 import {
   applicationMethodPrefix,
@@ -219,9 +219,8 @@ export class Responder {
     }
     const { from, topic: verb } = sender;
     if (this.#allowedMethods?.has(verb) === false) return;
-    // Drop a hedge of a request that is already running here. Both have the same reply subject, which permits only one
-    // reply.
-    if (isHedge(headers) && this.#inFlightReplySubjects.has(reply)) return;
+    // Drop a hedge of a request that is already running here, because the caller needs only one reply.
+    if (isHedge(headers) && this.#inFlightReplySubjects.has(originalReplySubject(reply))) return;
     const contentType = contentTypeOf(headers);
     const servedMethod = this.#servedMethods.get(verb);
     const context: ReplyContext = {
@@ -269,7 +268,7 @@ export class Responder {
       return;
     }
     this.#inFlight[kind]++;
-    if (servedMethod.any !== undefined) this.#inFlightReplySubjects.add(context.reply);
+    if (servedMethod.any !== undefined) this.#inFlightReplySubjects.add(originalReplySubject(context.reply));
     result.then(
       (value) => this.#finish(kind, context, () => this.#replyWithResult(context, value)),
       (error) => this.#finish(kind, context, () => this.#replyWithError(context, error)),
@@ -277,7 +276,7 @@ export class Responder {
   }
 
   #finish(kind: MethodKind, context: ReplyContext, reply: () => void): void {
-    this.#inFlightReplySubjects.delete(context.reply);
+    this.#inFlightReplySubjects.delete(originalReplySubject(context.reply));
     this.#inFlight[kind]--;
     reply();
     if (!this.#isIdle()) return;

@@ -6,6 +6,7 @@ import { Kvm } from '@nats-io/kv';
 import { connect, errors, type Msg, type NatsConnection, nkeyAuthenticator, type Status } from 'nats';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import type { Bus } from '../../bus/bus.ts';
+import { validatorQueueGroup } from '../../bus/discovery.ts';
 import { connectNats } from '../../bus/nats/transport.ts';
 import { createClock } from '../../index.ts';
 import type { EventSpec, RpcMethodSpec } from '../../protocol/declaration.ts';
@@ -49,8 +50,8 @@ const login = async (name: string): Promise<NatsConnection> => {
   return client;
 };
 
-const startBus = async (node: string, role: Role): Promise<Bus> => {
-  const common = { cluster: 'test', clock: createClock(), random: createRandom(), verbs };
+const startBus = async (node: string, role: Role, validators: readonly string[] = []): Promise<Bus> => {
+  const common = { cluster: 'test', clock: createClock(), random: createRandom(), verbs, validators };
   const bus = await connectNats({ ...common, servers: server.url, node, role, seed: server.seed(node) });
   buses.push(bus);
   return bus;
@@ -281,6 +282,22 @@ describe('attempts to bypass the permissions', () => {
       await accomplice.close();
     }
     expect((await reached()).filter((subject) => subject.includes('.host.'))).toEqual([]);
+  });
+
+  it('a stalled validator may reply to every copy of a hedged request', async () => {
+    const validator = await login('validator-1');
+    const denied = violations(validator);
+    const copies: Msg[] = [];
+    for (const [to, queue] of [['validator-1'], ['any', validatorQueueGroup]])
+      validator.subscribe(`${prefix}ask.${to}.*.epoch.get`, { queue, callback: (_, copy) => void copies.push(copy) });
+    await validator.flush();
+    const device = await startBus('device-1', 'device', ['validator-1']);
+    const reply = device.ask('any', 'epoch.get', {}, { timeoutMs: 50_000, format: 'json' });
+    await expect.poll(() => copies.length).toBeGreaterThanOrEqual(3);
+    for (const copy of copies.slice(1)) copy.respond('{"epoch":7}');
+    expect(await reply).toEqual({ epoch: 7 });
+    copies[0]!.respond('{"epoch":7}');
+    expect([...(await denied())]).toEqual([]);
   });
 
   it('a responder can reply only once, and only to the requester', async () => {
