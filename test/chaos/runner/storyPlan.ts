@@ -1,10 +1,30 @@
 /**
  * Generates and parses operator stories. A story is a number of validators and a list of steps, such as
- * `2: add validator-3; remove validator-1 interrupt`. docs/contributing/chaos.md lists the steps.
+ * `2: add validator-3; remove validator-1 interrupt`. docs/contributing/chaos.md explains how to play one.
  */
 import { createSeededRandom } from '../../../runtime/world/random.ts';
 
+/**
+ * The steps that take a node's name. The first five run the command of that name. A revoked machine keeps running, and
+ * its certificate must be refused and receive no route secret.
+ *
+ * - `away` adds a device that stays off until `return` or `revoke`.
+ * - `off` cuts a device's power until `return` or the middle of the next rebuild.
+ * - `misdate` boots the machines whose names start with the name at a date beyond the expiry of a central server's
+ *   certificate, and then again at the right date.
+ */
 const nodeActions = ['add', 'remove', 'revoke', 'replace', 'move', 'away', 'off', 'return', 'misdate'] as const;
+/**
+ * The steps that apply to the whole cluster.
+ *
+ * - `backup` takes all three backups.
+ * - `rebuild` destroys every validator and the cluster directory, and rebuilds the cluster. The actors must then wait
+ *   for their restore, and no revocation may be lost.
+ * - `ahead` or `behind`, as the first step, sets a cluster time that is two hours from the workstation's.
+ * - `central`, as the first step, uses a single NATS server whose certificate expires after 90 days, and needs
+ *   `openssl`. `renew` restarts that server with a new certificate. The only other steps of such a story are `misdate`,
+ *   `reboot` and `rebuild`.
+ */
 const siteActions = [
   'reboot',
   'upgrade',
@@ -18,6 +38,25 @@ const siteActions = [
   'renew',
 ] as const;
 const actions = [...nodeActions, ...siteActions];
+/**
+ * The flags that can follow a step.
+ *
+ * - `dead`: The validator's disk is destroyed before the command.
+ * - `stolen`: `replace` also revokes the keys.
+ * - `inplace`: `replace` and `rebuild` keep the addresses.
+ * - `blind`: `rebuild` is not given a device's membership.
+ * - `singly`: `rebuild` uses one `replace` for each validator.
+ * - `slow`: The surviving device has a link of 9.6 kbit/s during the rebuild.
+ * - `long`: After `off`, the story waits a minute, so that the next membership is in the future of the device's stored
+ *   time.
+ * - `hasty`: A hand-over follows the rebuild, before the inherited revocations are repeated.
+ * - `interrupt`: The command is interrupted once it has signed the change.
+ * - `unchecked`: No disk is destroyed after this step.
+ * - `off=NODE`: That machine is off during the command.
+ * - `kill=NODE`: That machine loses power and restarts while the change is being sent.
+ * - `boot=CLOCK`: In `return` and `rebuild`, the device waits until the newest validator leads, and boots in `1970`, at
+ *   its image's `build` date or in the `future`. Only Node.js sees that clock, and OpenSSL does not.
+ */
 const flagPattern =
   /^(dead|stolen|inplace|blind|singly|slow|long|hasty|interrupt|unchecked|(off|kill)=\S+|boot=(1970|build|future))$/;
 
