@@ -22,6 +22,7 @@ type Version = keyof typeof commits;
 /** The versions that can run side by side. */
 const versions: readonly Version[] = ['previous', 'current'];
 const mainOf = (version: Version): string => (commits[version] ? buildRelease(commits[version]) : mainFile);
+const importClient = (version: Version) => import(pathToFileURL(join(mainOf(version), '../../client/index.js')).href);
 
 const deviceMac = '020100000001';
 const enrolledMac = '060000000001';
@@ -34,6 +35,7 @@ const createSite = (version: Version, ...options: readonly string[]) => {
   execFileSync(process.execPath, [mainOf(version), 'init', dir, ...options], { cwd: cli.root, stdio: 'pipe' });
   const nodeDir = (name: string): string => join(dir, 'nodes', name);
   const processes = new Map<string, ChildProcess>();
+  const clients = new Map<string, typeof askService>();
   const stop = async (name: string, signal: NodeJS.Signals = 'SIGTERM'): Promise<void> => {
     const child = processes.get(name);
     if (child?.exitCode === null && child.signalCode === null && child.kill(signal)) await once(child, 'close');
@@ -41,6 +43,8 @@ const createSite = (version: Version, ...options: readonly string[]) => {
   onTestFinished(async () => void (await Promise.all([...processes.keys()].map((name) => stop(name)))));
   const run = async (name: string, nodeVersion: Version): Promise<void> => {
     await stop(name);
+    // Today's client understands only the nodes that can run beside it.
+    clients.set(name, versions.includes(nodeVersion) ? askService : (await importClient(nodeVersion)).askService);
     const args = [mainOf(nodeVersion), 'node', nodeDir(name)];
     processes.set(name, spawn(process.execPath, args, { cwd: cli.root, stdio: 'ignore' }));
   };
@@ -51,15 +55,15 @@ const createSite = (version: Version, ...options: readonly string[]) => {
       async () => (await cli.run('enrol', 'fleet.txt', '--dir', dir)).code === 0 || undefined,
     );
   };
-  const epochOn = (name: string) => askService(nodeDir(name), 'get_current_epoch', {});
+  const epochOn = (name: string) => clients.get(name)!(nodeDir(name), 'get_current_epoch', {});
   const keysOn = (name: string, mac: string, epoch: number) =>
-    askService(nodeDir(name), 'generate_or_get_key_material', { deviceMac: mac, epoch });
+    clients.get(name)!(nodeDir(name), 'generate_or_get_key_material', { deviceMac: mac, epoch });
   return { cli, dir, nodeDir, run, stop, enrol, epochOn, keysOn };
 };
 type Site = ReturnType<typeof createSite>;
 
 const keysFromClient = async (site: Site, version: Version, epoch: number) => {
-  const library = await import(pathToFileURL(join(mainOf(version), '../../client/index.js')).href);
+  const library = await importClient(version);
   const client = await (library.connectClient as typeof connectClient)({ login: site.nodeDir(device) });
   try {
     const keys = await client.deriveKeys({ epoch });
