@@ -288,8 +288,9 @@ describe('attempts to bypass the permissions', () => {
     const validator = await login('validator-1');
     const denied = violations(validator);
     const copies: Msg[] = [];
-    for (const [to, queue] of [['validator-1'], ['any', validatorQueueGroup]])
-      validator.subscribe(`${prefix}ask.${to}.*.epoch.get`, { queue, callback: (_, copy) => void copies.push(copy) });
+    const callback = (_: unknown, copy: Msg): undefined => void copies.push(copy);
+    validator.subscribe(`${prefix}ask.validator-1.*.epoch.get`, { callback });
+    validator.subscribe(`${prefix}ask.any.*.epoch.get`, { queue: validatorQueueGroup, callback });
     await validator.flush();
     const device = await startBus('device-1', 'device', ['validator-1']);
     const reply = device.ask('any', 'epoch.get', {}, { timeoutMs: 50_000, format: 'json' });
