@@ -25,7 +25,8 @@ const actorFiles = {
     import { double } from './double.mjs';
     const pools = ['thread', 'process'].map((isolation) => jobs(double, { name: isolation, isolation, workers: 1 }));
     export const actors = { counter };
-    export const tree = defineSupervisor({ name: 'app', strategy: 'one_for_one', children: [...pools, keyed(counter)] });`,
+    const children = [...pools, keyed(counter, { project: ({ context }) => ({ context }) })];
+    export const tree = defineSupervisor({ name: 'app', strategy: 'one_for_one', children });`,
 };
 
 /** Returns the folder of the standalone output. The project is deleted, so that nothing can be resolved from it. */
