@@ -32,7 +32,9 @@ class ChangeCopier {
     // The encoder will refuse such a value, and its copy could fill the heap before then.
     this.#itemCount += itemCountOf(value);
     if (this.#itemCount > itemsMax) return value;
-    if (isPlainObject(value)) return this.#copyFields(value, isObject(previous) ? previous : {}, depth + 1);
+    // The actor does not own the fields of a class instance, and their getters may throw.
+    if (isPlainObject(value))
+      return this.#copyFields(value, isPlainObject(previous) ? (previous as object) : {}, depth + 1);
     // The match of a regular expression is an array with further fields.
     if (Array.isArray(value))
       return 'index' in value

@@ -90,3 +90,12 @@ test('clients stay shared, and a circular value stays circular', () => {
   const copy = copyChanges(ring);
   expect([copy === ring, copy.next === copy]).toEqual([false, true]);
 });
+
+test('a value that replaces a class instance neither runs its getters nor shares its fields', () => {
+  const previous = Object.assign(new Error('declined'), { details: { attempts: 1 } });
+  Object.defineProperty(previous, 'response', { get: () => expect.unreachable('the getter ran') });
+  const value = { response: { status: 200 }, details: previous.details };
+  const copy = copyChanges(value, previous);
+  expect(copy).toEqual(value);
+  expect(copy.details).not.toBe(previous.details);
+});
