@@ -377,17 +377,24 @@ export class Operator {
     for (const machine of machines) this.#startOnSiteRelease(machine);
   }
 
-  async #upgrade(): Promise<void> {
-    this.site.mainFile = this.#mainFile;
-    const { text: warning } = await this.run('status');
-    if (!warning.includes('upgrade --check')) throw new Error(`status does not mention the risk: ${warning}`);
-    const { text } = await this.run('upgrade');
-    for (const [, name = ''] of text.matchAll(/systemctl restart isochron@(\S+)/g)) {
+  async #restartOneAtATime(names: readonly string[]): Promise<void> {
+    for (const name of names) {
       const machine = this.site.machine(name);
       await machine.halt('SIGTERM');
       this.#startOnSiteRelease(machine);
       await this.settle();
     }
+  }
+
+  /** Follows the rolling upgrade of docs/upgrade.md. Sorting by name puts the devices before the validators. */
+  async #upgrade(): Promise<void> {
+    this.site.mainFile = this.#mainFile;
+    await this.#restartOneAtATime([...this.members].sort());
+    const { text } = await this.run('upgrade');
+    await this.#restartOneAtATime(
+      Array.from(text.matchAll(/systemctl restart isochron@(\S+)/g), ([, name = '']) => name),
+    );
     await this.insist('upgrade');
+    await this.insist('upgrade --check');
   }
 }
