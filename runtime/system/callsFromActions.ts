@@ -27,5 +27,7 @@ export const refusingActions = <Input, Output>(pool: Pool<Input, Output>): Pool<
     submit: (input, options) => checked('pool.submit').submit(input, options),
     cancel: (id) => checked('pool.cancel').cancel(id),
     forget: (id) => checked('pool.forget').forget(id),
+    controlLane: (key, command) =>
+      (command.type === 'status' ? pool : checked(`lane.${command.type}`)).controlLane(key, command),
   };
 };

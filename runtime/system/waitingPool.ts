@@ -3,7 +3,6 @@ import type { Clock } from '../../timing/clock.ts';
 import type { Pool, RunOptions } from '../core/definition/job.ts';
 import { copyInput } from '../core/messaging/copyEvent.ts';
 import { withRemainingTime } from '../core/messaging/remainingTime.ts';
-import { withLanes } from '../durable/keyed/laneHandle.ts';
 import { copyUnlessTransferred } from '../isolation/transfer.ts';
 import { PoolStoppedError } from '../jobs/jobCall.ts';
 import type { Child } from '../supervisor/child.ts';
@@ -43,7 +42,7 @@ export const waitingForPool = <Input, Output>(
     const copy = copyInput(input) as Input;
     return repeat(options, (current) => call(copy, current));
   };
-  return withLanes({
+  return {
     ...pool,
     run: (input, options = {}) =>
       options.id === undefined ? runOnce(input, options) : repeatWithInput(input, options, pool.run),
@@ -54,5 +53,5 @@ export const waitingForPool = <Input, Output>(
     forget: (id) => repeat({}, () => pool.forget(id)),
     room: () => repeat({}, () => pool.room()),
     controlLane: (key, command) => repeat({}, () => pool.controlLane(key, command)),
-  });
+  };
 };

@@ -17,6 +17,7 @@ import {
   fromJob,
   jobs,
   keyed,
+  type Lane,
   singleton,
   supervisor,
 } from '../../index.ts';
@@ -343,6 +344,25 @@ describe.each(storageKinds)('on %s', (storage) => {
         await running.send('go');
         expect(JSON.stringify(running.logged('actor_crashed'))).toContain(`\`${name}\` through \`system\``);
         expect([(await running.read()).value, await running.readWallet()]).toEqual(['idle', undefined]);
+      });
+
+      const laneCalls: Record<string, (lane: Lane<unknown, number>) => unknown> = {
+        run: (lane) => lane.run(1, { id: 'a' }),
+        submit: (lane) => lane.submit(1, { id: 'a' }),
+        cancel: (lane) => lane.cancel('a'),
+        forget: (lane) => lane.forget('a'),
+        pause: (lane) => lane.pause(),
+        resume: (lane) => lane.resume(),
+        setLimits: (lane) => lane.setLimits({ concurrency: 1 }),
+        cancelAll: (lane) => lane.cancelAll(),
+      };
+
+      test.each(Object.entries(laneCalls))("fails the event of an action with a lane's %s", async (name, call) => {
+        const entry = (): void => void call(running.system.pool(mail).lane('acme'));
+        const running = await open(machineWith({ entry }));
+        await running.send('go');
+        expect(JSON.stringify(running.logged('actor_crashed'))).toContain(`.${name}\` through \`system\``);
+        expect((await running.read()).value).toBe('idle');
       });
 
       test('fails the event of an action in `effects`', async () => {

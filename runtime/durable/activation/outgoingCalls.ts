@@ -7,7 +7,6 @@ import type { JobDefinition, Pool } from '../../core/definition/job.ts';
 import type { RequestOptions, RequestOutcome } from '../../core/definition/replies.ts';
 import type { SendResult } from '../../core/messaging/mailbox.ts';
 import { type ActorRouter, type PoolFinder, throwRequestUnavailable } from '../../core/messaging/recipient.ts';
-import { withLanes } from '../keyed/laneHandle.ts';
 import { idPartOf } from '../record.ts';
 
 /** A call that cannot finish until its receiver has run a task or a job. */
@@ -93,7 +92,7 @@ export class OutgoingCalls {
     const actorIdOf = (id: string): string => `${pool.id}/${idPartOf(job.name, id)}`;
     const track = async (id: string | undefined, wait: () => Promise<Output>): Promise<Output> =>
       id === undefined ? this.#notePending(pool.id, wait()) : this.#track(actorIdOf(id), wait);
-    return withLanes({
+    return {
       ...pool,
       run: (input, options) => track(options?.id, () => pool.run(input, options)),
       submit: async (input, options) => {
@@ -110,7 +109,7 @@ export class OutgoingCalls {
       },
       resultOf: (id, options) => track(id, () => pool.resultOf(id, options)),
       controlLane: (key, command) => this.#notePending(pool.id, pool.controlLane(key, command)),
-    });
+    };
   }
 
   async #track<T>(id: string, wait: () => Promise<T>): Promise<T> {

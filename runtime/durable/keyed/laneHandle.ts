@@ -5,10 +5,12 @@ import { laneKeyOf } from './laneKeys.ts';
 
 type PoolMethods<Input, Output> = Omit<Pool<Input, Output>, 'lane'>;
 
-/** Completes a pool handle. A handle that wraps another one must use this too, or its lanes would bypass it. */
+/** Completes a pool handle. `lane` uses `this`, so that lanes do not bypass a copy that overrides some methods. */
 export const withLanes = <Input, Output>(pool: PoolMethods<Input, Output>): Pool<Input, Output> => ({
   ...pool,
-  lane: (name) => createLane(pool, name),
+  lane(name) {
+    return createLane(this, name);
+  },
 });
 
 const createLane = <Input, Output>(pool: PoolMethods<Input, Output>, name: string): Lane<Input, Output> => {
