@@ -49,9 +49,10 @@ export const countOmittedProblems = ({ refused, troubles }: LocalStatus): number
   refused - troubles.filter(({ code }) => code !== selectionExitCode).length;
 
 /** Says what becomes of a change that was just made on the local replica. */
-export const describeDelivery = ({ failures, isRunning, may }: LocalStatus): string => {
+export const describeDelivery = ({ due, failures, isRunning, may }: LocalStatus): string => {
   if (may === 'read') return 'this computer has read-only access, so no other computer gets the change';
-  if (!isRunning) return 'this folder is stopped, so the change is not synced until you start it';
+  const unwritten = due === 0 ? '' : `, and ${withPlural(due, 'file').join(' ')} here cannot be updated until then`;
+  if (!isRunning) return `this folder is stopped, so the change is not synced until you start it${unwritten}`;
   return failures.length > 0
     ? 'syncing is held up, so other computers may not get the change until that is fixed'
     : 'other computers get the change when they next sync';

@@ -10,7 +10,7 @@ import { mergeClocks, type VectorClock } from '../messages/clocks.ts';
 import type { ChangeDate } from '../messages/lifetime.ts';
 import { repositoryOf } from '../messages/paths.ts';
 import { isNarrower, limitReaders } from '../messages/readers.ts';
-import { desiredFileOf, losingVersions, type Versions, withCommonReaders } from '../messages/versions.ts';
+import { desiredFileOf, losingVersions, supersedes, type Versions, withCommonReaders } from '../messages/versions.ts';
 import { type DiskRecord, type FileRecord, recordedReaders } from './records.ts';
 
 /** What a scan found at a path. */
@@ -126,6 +126,18 @@ export const overwritesUnseenWinner = (
   repositoryOf(path) === undefined &&
   winner.region !== change.region &&
   olderVersions.some(({ region }) => region === change.region);
+
+/**
+ * Whether a local change replaces a version that the user has chosen here, but that has not been written yet. A vector
+ * clock cannot show that conflict, because both changes are from the same replica.
+ */
+export const overwritesUnwrittenChoice = ({ disk, versions: [winner] }: FileRecord, change: ChangeEvent): boolean =>
+  disk !== undefined &&
+  (winner.file.kind === 'file' || winner.file.kind === 'link') &&
+  !isSameContent(winner.file, disk) &&
+  !isSameContent(winner.file, change.file) &&
+  winner.region === change.region &&
+  supersedes(change, winner);
 
 export const changeTypeOf = (file: FileMetadata, record: FileRecord | undefined): ChangeEvent['type'] => {
   if (file.kind === 'deleted') return 'DELETE';

@@ -72,6 +72,7 @@ import {
   conflictStateOf,
   isOnDisk,
   overwritesUnseenWinner,
+  overwritesUnwrittenChoice,
   reconcileIfUnchanged,
   type ScannedFile,
   toDiskRecord,
@@ -177,6 +178,8 @@ export class Replica {
       record,
     );
     if (record !== undefined && overwritesUnseenWinner(record, change)) this.#createConflictCopy(record.versions[0]);
+    if (record !== undefined && overwritesUnwrittenChoice(record, change))
+      this.#recreateConflictCopy(record.versions[0]);
     const mayReplaceDirectory = record !== undefined && record.disk?.kind !== 'file';
     if (mayReplaceDirectory && ['file', 'link'].includes(change.file.kind))
       this.records.queue.expediteBelow(record.path);
@@ -600,6 +603,12 @@ export class Replica {
     const existingFile = this.records.file(conflictPath)?.versions[0].file;
     if (existingFile !== undefined && isSameContent(existingFile, version.file))
       this.overrideVersions(contentlessMetadata(conflictPath, 'deleted'));
+  }
+
+  /** Undoes `deleteConflictCopy`. An ordinary copy would lose to that deletion if it had the same name. */
+  #recreateConflictCopy(version: ChangeEvent): void {
+    const path = this.findUnusedPath(conflictCopyPath(version.file.path, version), version);
+    this.overrideVersions({ ...version.file, path });
   }
 
   /** Returns the path of a losing version's conflict copy. */

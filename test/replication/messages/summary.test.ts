@@ -123,6 +123,17 @@ test('a change is not reported as delivered while the replica is stopped or offl
   expect(describeDelivery(statusOf(eu))).toContain('may not get the change');
 });
 
+test('a stopped replica does not report a chosen version as written', async () => {
+  const { here, there, eu, us, exchangeAll } = resolvingPair();
+  write(here, 'by eu', 'plan');
+  write(there, 'by us', 'plan');
+  await scan(us);
+  await exchangeAll();
+  expect(describeDelivery(stoppedStatusOf(eu))).not.toContain('cannot be updated');
+  await resolveManually(eu.site.replica, 'plan', eu.site.replica.records.file('plan')?.versions[1]?.region);
+  expect(describeDelivery(stoppedStatusOf(eu))).toMatch(/files here cannot be updated until then$/);
+});
+
 test('held deletions count files, stay visible while stopped, and name only the files that are still lost', async () => {
   const { here, eu, us, exchangeAll } = createPair();
   const [early, late] = [names('early/.git/hooks/', 20), names('late/', 120)];

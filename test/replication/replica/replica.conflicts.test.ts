@@ -127,6 +127,31 @@ it('a manually chosen version is preserved if the other side is edited concurren
   expect(treeOf(there)).toEqual(treeOf(here));
 });
 
+it.each([
+  ['edited', 0],
+  ['edited', 5_000],
+  ['deleted', 0],
+])('a chosen version is preserved if the file is %s before it is written (%i ms apart)', async (change, apartMs) => {
+  const { here, there, eu, exchangeAll } = resolvingPair();
+  for (const round of [1, 2]) {
+    write(here, 'plan', `first ${round}`);
+    await exchangeAll();
+    // A copy is named after its version's second, so the new copy may need the name of the one that the choice deleted.
+    await clock.advance(61_000 - (clock.now() % 1_000));
+    write(here, 'plan', `by eu ${round}`);
+    await clock.advance(apartMs + 1);
+    write(there, 'plan', `by us ${round}`);
+    await exchangeAll();
+    await resolveManually(eu.site.replica, 'plan', 'eu');
+    if (change === 'edited') write(here, 'plan', `by us ${round}, and more`);
+    else rmSync(join(here, 'plan'));
+    await exchangeAll();
+    expect(Object.values(treeOf(here))).toEqual(expect.arrayContaining([`by eu ${round}`, `by us ${round}`]));
+    expect(treeOf(here).plan).toBe(change === 'edited' ? `by us ${round}, and more` : undefined);
+    expect(treeOf(there)).toEqual(treeOf(here));
+  }
+});
+
 it('an unsent edit gets a conflict copy, even if its permissions changed afterwards', async () => {
   const { here, there, eu, exchangeAll } = resolvingPair();
   write(here, 'plan', 'old');
