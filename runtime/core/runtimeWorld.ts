@@ -24,8 +24,12 @@ export type Observer = ((
   readonly acceptsLazyView?: boolean;
 };
 
-/** Publishes a keyed actor's steps. The promise resolves once they are committed, with the version of its state. */
-export type Viewer = (committed: Promise<{ steps: readonly Parameters<Observer>[]; version: number }>) => void;
+/** Publishes a keyed actor's events in the order of these calls. */
+export interface Viewer {
+  /** The promise resolves once the steps are committed, with the version of the actor's state. */
+  onSteps(committed: Promise<{ steps: readonly Parameters<Observer>[]; version: number }>): void;
+  onFailure(event: AnyEventObject, error: string | undefined): void;
+}
 
 export interface RuntimeWorld extends World {
   /** The retained values that the actors of this node publish to each other. */

@@ -86,21 +86,22 @@ export class LivePublisher {
 
   /** Publishes a failure as the outcome of the event that the actor was handling. */
   publishExit(reason: ExitReason): void {
-    if (reason.type === 'normal' || reason.type === 'shutdown' || this.#lastPublishedState === undefined) return;
+    if (reason.type === 'normal' || reason.type === 'shutdown') return;
     const type = 'at' in reason && reason.at?.event ? reason.at.event : 'xstate.stop';
-    const { value, tags } = this.#lastPublishedState;
     const message = reason.type === 'error' ? reason.message : describeExit(reason);
     const stack = stackOf(reason);
     const error = { name: errorNameOf(stack), message };
-    const snapshot = {
-      value,
-      tags: [...tags],
-      status: 'error',
-      error,
-      ...(stack !== undefined && { stack }),
-      cut: true,
-    };
-    this.#enqueue('@xstate.snapshot', { event: { type }, snapshot });
+    this.publishFailure({ type }, { error, ...(stack !== undefined && { stack }) });
+  }
+
+  /** Publishes an event that failed, with the state in which it was received. */
+  publishFailure(event: AnyEventObject, failure: { readonly error: unknown; readonly stack?: string }): void {
+    if (this.#lastPublishedState === undefined) return;
+    const { value, tags } = this.#lastPublishedState;
+    const snapshot = { value, tags: [...tags], status: 'error', ...failure, cut: true };
+    const isWithinRate = this.#throttleDelayMs() === 0;
+    const payload = isWithinRate ? this.#truncate(event, eventBytesMax).value : { type: event.type, cut: true };
+    this.#enqueue('@xstate.snapshot', { event: payload, snapshot });
     this.#flush();
   }
 

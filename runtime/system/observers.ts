@@ -161,13 +161,20 @@ export class Observers {
     let publishedVersion = -1;
     let pendingCommits = 0;
     const publish: Observer = (event, snapshot, taken) => publisher.publishStep(event, snapshot, taken);
-    const viewer: Viewer = async (committed) => {
-      pendingCommits++;
-      // The steps of a failed commit never took effect.
-      const { steps, version } = await committed.catch(() => ({ steps: [], version: -1 }));
-      for (const step of steps) publish(...step);
-      publishedVersion = version;
-      pendingCommits--;
+    let queue = Promise.resolve();
+    const viewer: Viewer = {
+      onSteps: (committed) => {
+        pendingCommits++;
+        // The steps of a failed commit never took effect.
+        queue = Promise.all([committed.catch(() => ({ steps: [], version: -1 })), queue]).then(([commit]) => {
+          for (const step of commit.steps) publish(...step);
+          publishedVersion = commit.version;
+          pendingCommits--;
+        });
+      },
+      onFailure: (event, error) => {
+        queue = queue.then(() => publisher.publishFailure(event, { error }));
+      },
     };
     const unsubscribe = this.#directory.notices.hear(id, (notice) => {
       if (notice.type === 'started') void this.#showCurrent(id, (view) => publisher.publishState(view));

@@ -59,6 +59,8 @@ export interface RecordOptions {
   readonly observations?: { prepareRelease(): () => void };
   /** Opens the actor's history from its stored entry. Undefined if the definition keeps no history. */
   readonly openHistory?: ((stored: StoreValue | undefined) => ActorHistory) | undefined;
+  /** Called for each event that has failed, whether or not the actor keeps a history. */
+  readonly onFailure?: (event: AnyEventObject, error: string | undefined) => void;
 }
 
 /**
@@ -297,6 +299,12 @@ export class ActorRecord {
   discardDispatch(): void {
     this.outbox.discardDispatch();
     this.#emittedLog?.discardDispatch();
+  }
+
+  /** Reports a failed event to the history and to remote viewers, so that both list the same events. */
+  recordFailure(event: AnyEventObject, error: string | undefined): void {
+    this.history?.recordFailure(event, error);
+    this.#options.onFailure?.(event, error);
   }
 
   /** Drops all that the machine of an actor that does not exist has written. Its history has no segments yet. */

@@ -89,7 +89,7 @@ export class PoisonGuard {
     if (reason === 'hung') host.world.log.error('event_hung', fields);
     else host.world.log.error('event_given_up', fields);
     host.world.metrics.count('events_quarantined_total', { actor: host.name, reason });
-    record.history?.recordFailure(event, reason);
+    record.recordFailure(event, reason);
     return { outcome: failed(reason) };
   }
 

@@ -64,7 +64,7 @@ import { creationEvent, findRefusal } from './firstEvent.ts';
 import type { MachineRun, RunOwner } from './machineRun.ts';
 import type { KeyedSettings } from './options.ts';
 import { PendingReply } from './pendingReply.ts';
-import { encodeSavedView, encodeView, withoutUnstoredFields } from './remoteViews.ts';
+import { encodeSavedView, encodeView, eventForViewer, withoutUnstoredFields } from './remoteViews.ts';
 import { resultLifetimeMinMs, retentionOf } from './retention.ts';
 
 /** The services and settings that all running machines of one actor definition share. */
@@ -283,7 +283,7 @@ export class KeyedMachine implements Runner, RunOwner, ChildHooks {
     // After a crash, `exited` has already counted the failure and added a history step with the error.
     if (result.outcome.reason === 'crashed') return result;
     if (instance !== undefined) this.#restarts.reset();
-    if (result.outcome.type === 'failed') this.record.history?.recordFailure(event, result.outcome.reason);
+    if (result.outcome.type === 'failed') this.record.recordFailure(event, result.outcome.reason);
     return result;
   }
 
@@ -488,8 +488,8 @@ export class KeyedMachine implements Runner, RunOwner, ChildHooks {
     this.#viewedSteps ??= [];
     return (event, view, taken, isEmitted) => {
       this.record.history?.observe(event, view, taken, isEmitted);
-      // A viewer sees no payload that `sanitize` may have to change, and no more of the state than the store holds.
-      const shownEvent = settings.sanitize === undefined ? event : { type: event.type, cut: true };
+      // A viewer sees no more of the state than the store holds.
+      const shownEvent = eventForViewer(event, settings);
       if (!isEmitted) this.#viewedSteps?.push([shownEvent, withoutUnstoredFields(view, settings.definition), taken]);
     };
   }
@@ -559,7 +559,7 @@ export class KeyedMachine implements Runner, RunOwner, ChildHooks {
     this.#mayReplay = this.record.hasDeferredEvents;
     if (this.#currentDispatch?.reply?.isRefused === true) {
       // A business error only rolls the event back, so the timers and tasks resume without a backoff.
-      this.record.history?.recordFailure(this.#currentDispatch.event, describeExit(reason));
+      this.record.recordFailure(this.#currentDispatch.event, describeExit(reason));
       scheduleStart(0);
       return;
     }
@@ -568,7 +568,7 @@ export class KeyedMachine implements Runner, RunOwner, ChildHooks {
     if (isLoop(this.#crashSeries, nowMs)) host.reportCrashLoop({ ...this.#crashSeries, key: this.key });
     const delayMs = this.#restarts.onCrashed(host, id, reason, host.settings.backoff);
     const type = reason.type === 'error' ? reason.at?.event : undefined;
-    this.record.history?.recordFailure(this.#currentDispatch?.event ?? { type: type ?? '' }, describeExit(reason));
+    this.record.recordFailure(this.#currentDispatch?.event ?? { type: type ?? '' }, describeExit(reason));
     if (this.record.history !== undefined) partition.clock.soon(() => activation.flush());
     scheduleStart(delayMs);
   }
@@ -594,7 +594,7 @@ export class KeyedMachine implements Runner, RunOwner, ChildHooks {
     if (!this.#viewedSteps?.length) return;
     const steps = this.#viewedSteps.splice(0);
     const viewer = this.#options.host.world.viewerOf?.(this.id);
-    viewer?.(this.whenCommitted().then(() => ({ steps, version: this.record.version })));
+    viewer?.onSteps(this.whenCommitted().then(() => ({ steps, version: this.record.version })));
   }
 
   discardDispatch(): void {

@@ -1,6 +1,7 @@
 /**
  * Encodes and decodes a keyed actor's view (its state as callers see it), so that it can be sent to another process.
  */
+import type { AnyEventObject } from 'xstate';
 import { decodeCborKeepingBigints, encodeCbor } from '../../../bus/codec.ts';
 import { isBytes } from '../../../protocol/valueTypes.ts';
 import { CborItem } from '../../../storage/cborItem.ts';
@@ -43,6 +44,10 @@ export const encodeSavedView = ({ status, value, tags }: MachineView, context: C
   tags: [...tags],
   version,
 });
+
+/** A remote viewer sees no payload that `sanitize` may have to change. */
+export const eventForViewer = (event: AnyEventObject, { sanitize }: { readonly sanitize?: unknown }): AnyEventObject =>
+  sanitize === undefined ? event : { type: event.type, cut: true };
 
 /** Removes the fields in `durable.except`. */
 export const withoutUnstoredFields = (view: MachineView, { durable }: AnyDefinition): MachineView => {

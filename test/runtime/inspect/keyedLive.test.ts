@@ -50,7 +50,7 @@ const start = async (options?: Parameters<typeof keyed>[1]) => {
     const { definition, replay } = reply as { definition: object; replay: unknown };
     return generateTest('meter', { definition: { ...definition, replay } }, stepsOf(...steps));
   };
-  return { ...running, envelopes, send, watch, events, exportTest };
+  return { ...running, system, envelopes, send, watch, events, exportTest };
 };
 const read = { type: 'read', at: new Date(7) };
 
@@ -62,12 +62,30 @@ test('events, timers and task results have their names, and can be exported as a
   await send(read, ['a', 'a', 'other']);
   await expect(send({ type: 'read' })).rejects.toThrow('crashed');
   await clock.advance(2_000);
-  const types = ['read', 'read', 'xstate.after.500.meter.waiting', 'xstate.done.actor.charge'];
-  // The crash changes the record, which is published with the same state. The web UI does not count that as a step.
-  expect(events().map(({ type }) => type)).toEqual(types.toSpliced(2, 0, 'stored'));
-  const code = await exportTest(envelopes.filter(({ event }) => event?.type !== 'stored'));
+  const types = ['read', 'read', 'read', 'xstate.after.500.meter.waiting', 'xstate.done.actor.charge'];
+  // The crash changes the record, which is published with the same state. That does not end the exported series.
+  expect(events().map(({ type }) => type)).toEqual(types.toSpliced(3, 0, 'stored'));
+  const code = await exportTest(
+    envelopes.map((envelope) =>
+      envelope.event?.type === 'stored' ? { ...envelope, type: '@xstate.actor' } : envelope,
+    ),
+  );
   for (const type of types) expect(code).toContain(type);
   runExportedTest(code, machine);
+});
+
+test.each([{}, { historyMs: 60_000 }])('a crashed event is published in its place, with %j', async (options) => {
+  const { clock, envelopes, system, send, watch } = await start(options);
+  await send(read);
+  await watch();
+  const events = [read, { type: 'read', day: 1 }, read, { type: 'read', day: 2 }, read];
+  const sent = Promise.allSettled(events.map((event) => system.actor(meter, 'a').send(event as never)));
+  await clock.advance(2_000);
+  await sent;
+  const steps = envelopes.filter(({ type, event }) => type === '@xstate.snapshot' && event?.type === 'read');
+  const success = { snapshot: { status: 'active' } };
+  const snapshot = { status: 'error', value: 'idle', error: expect.stringMatching(/^error\(CRASH\).*getTime/) };
+  expect(steps).toMatchObject(events.map((event) => (event === read ? success : { event, snapshot })));
 });
 
 test('a stored history can be exported as a test', async () => {
@@ -85,6 +103,9 @@ test('the event that creates the actor is published, but no payload gets past `s
   await watch();
   await send({ type: 'bill', iban: 'DE02' });
   expect(events()).toEqual([{ type: 'bill', cut: true }]);
+  await expect(send({ type: 'read', iban: 'DE02' })).rejects.toThrow('crashed');
+  expect(events()).toContainEqual({ type: 'read', cut: true });
+  expect(JSON.stringify(envelopes)).not.toContain('DE02');
   await send(read);
   await expect(exportTest(envelopes)).rejects.toThrow('`sanitize`');
 });

@@ -9,7 +9,9 @@ import type { TracedActor } from './trace.ts';
  * @throws Error that explains why such a test could fail
  */
 export const generateTest = (name: string, actor: Pick<TracedActor, 'definition'>, all: readonly Step[]): string => {
-  const recorded = all.slice(0, all.findLastIndex(isReplayable) + 1 || 1);
+  const recorded = all
+    .slice(0, all.findLastIndex(isReplayable) + 1 || 1)
+    .filter((step, i) => !isRollback(step, all[i - 1]));
   const steps = recorded.slice(recorded.findLastIndex((step, i) => i === 0 || !isReplayable(step)));
   const obstacle = findObstacle(steps, actor.definition);
   if (obstacle !== undefined) throw new Error(`These steps cannot be saved as a test, because ${obstacle}.`);
@@ -27,6 +29,15 @@ test(${quote(name)}, () => {
 /** `stored` is not an event. It announces a state that another process has committed. */
 const isReplayable = ({ event, dropped, isRecorded, taken }: Step): boolean =>
   event !== undefined && !dropped && !isRecorded && !(event.type === 'stored' && !taken?.length);
+
+/** An actor that resumes in the state that it had before a failed event continues the same series. */
+const isRollback = ({ event, dropped, snapshot }: Step, before: Step | undefined): boolean =>
+  before?.snapshot.status === 'error' &&
+  isReplayable(before) &&
+  event === undefined &&
+  !dropped &&
+  snapshot.value === before.snapshot.value &&
+  snapshot.context === before.snapshot.context;
 
 /** Returns the paths of a step's values that were redacted or truncated, or that plain data cannot represent. */
 export const lostPaths = ({ event, start, snapshot: { types = {} } }: Step, root: 'event' | 'context'): string[] =>
