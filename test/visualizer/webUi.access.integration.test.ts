@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { createMachine } from 'xstate';
-import { actor, createSystem, defineActor } from '../../index.ts';
+import { actor, createSystem, defineActor, keyed } from '../../index.ts';
 import { createSharedCli } from '../support/cli.ts';
 import { type PlainServer, startJetStream } from '../support/servers/jetStreamServer.ts';
 import { reservePort } from '../support/servers/ports.ts';
@@ -26,9 +26,11 @@ const machine = createMachine({
   states: { placed: { on: { pay: 'paid' } }, paid: { on: { refund: 'placed' } } },
 });
 const order = defineActor({ name: 'order', machine, operable: ['pay'] });
+const invoice = defineActor({ name: 'invoice', machine, durable: { version: 1 } });
 
 const startShop = async () => {
-  const system = await createSystem({ name: 'shop', nats: { servers: server.url }, children: [actor(order)] });
+  const children = [actor(order), keyed(invoice)];
+  const system = await createSystem({ name: 'shop', namespace: '', nats: { servers: server.url }, children });
   onTestFinished(async () => void (await system.stop()));
   return system;
 };
@@ -117,4 +119,14 @@ it('says that the NATS server is unreachable, and receives steps again when it i
     system.actor(order).send({ type });
     await waitForState(page, state);
   }
+});
+
+it('shows no count for a list that cannot be read', async () => {
+  const system = await startShop();
+  const page = await visit(browser, `${(await startViz('--port', '0')).address}&view=actors&actor=shop/invoice`);
+  onTestFinished(() => page.close());
+  await page.getByText('0 actors').waitFor();
+  await system.stop();
+  await page.getByRole('alert').nth(1).waitFor();
+  expect(await page.getByRole('main').innerText()).not.toMatch(/\b0 (dead letters|actors)|\(0\)|No actors/);
 });

@@ -37,7 +37,8 @@ const list = new PagedList('letters', (filter: LetterFilter, after, signal) =>
 $effect.pre(() => {
   if (lane !== list.filter.lane) list.filterBy({ lane });
 });
-const { total = 0, letters = [] } = $derived({ ...list.shown?.page });
+const { total } = $derived(list);
+const letters = $derived(list.shown?.page.letters ?? []);
 const isFiltered = $derived(
   [list.filter, list.shown?.filter].some((filter) => Object.values({ ...filter }).some(Boolean)),
 );
@@ -83,11 +84,11 @@ const run: Command['run'] = (action, options) =>
     .finally(onchange);
 </script>
 
-{#if total > 0 || isFiltered || command.outcome || command.isRunning || list.errorMessage}
+{#if total || isFiltered || command.outcome || command.isRunning || list.errorMessage}
   <section class="panel" aria-label="Dead letters">
     <div class="tools">
       <h2 class="space">
-        {list.shown ? countText(total, isFiltered ? 'matching dead letter' : 'dead letter') : 'Dead letters'}
+        {total === undefined ? 'Dead letters' : countText(total, isFiltered ? 'matching dead letter' : 'dead letter')}
       </h2>
       <Pager {list} rowCount={letters.length} />
     </div>
@@ -107,7 +108,7 @@ const run: Command['run'] = (action, options) =>
           Abandoned tasks and timers
         </label>
       {/if}
-      {#if client.mayControl && total > (isFiltered ? 0 : 1)}
+      {#if client.mayControl && (total ?? 0) > (isFiltered ? 0 : 1)}
         <button disabled={disabled || list.shown?.filter !== list.filter} onclick={() => run(resendAll)}>
           Retry all
         </button>

@@ -141,8 +141,8 @@ const onkeydown = ({ key }: KeyboardEvent): void => {
         {/each}
       </select>
     {/if}
-    {#if page !== undefined}
-      <span class="dim" role="status">{countText(page.total, noun)}</span>
+    {#if list.total !== undefined}
+      <span class="dim" role="status">{countText(list.total, noun)}</span>
     {/if}
     {#if page?.statuses?.unreadable}
       <span class="bad">{formatNumber(page.statuses.unreadable)} unreadable</span>
@@ -166,13 +166,13 @@ const onkeydown = ({ key }: KeyboardEvent): void => {
     {/key}
   {/if}
   {#if list.errorMessage !== ''}
-    <p class="bad" role="alert">{list.errorMessage}</p>
+    <p class="bad" role="alert">The {noun}s could not be read: {list.errorMessage}</p>
   {/if}
   {#if scannedCount !== undefined}
     <p class="dim" role="status">Indexing the stored actors: {formatNumber(scannedCount)} read so far…</p>
   {/if}
   <div class="lists">
-    {#if page?.total === 0 && Object.values(page.statuses ?? {}).every((count) => count === 0) && !query.state}
+    {#if list.total === 0 && Object.values(page?.statuses ?? {}).every((count) => count === 0) && !query.state}
       {@const call = isPool ? "submit(input, { id: 'an-id' })" : "send({ type: '…' })"}
       {@const name = client.id.split('/')[1]}
       <section class="panel empty">
@@ -180,7 +180,7 @@ const onkeydown = ({ key }: KeyboardEvent): void => {
         <p>{isPool ? 'Jobs that have an id are listed here' : 'The first event sent to a key creates its actor'}:</p>
         <pre>system.{isPool ? `pool(${name})` : `actor(${name}, 'a-key')`}.{call};</pre>
       </section>
-    {:else if page !== undefined}
+    {:else if list.total !== undefined || rows.length > 0}
       <!-- svelte-ignore a11y_no_noninteractive_tabindex (a scrolled area must be reachable by keyboard) -->
       <section class="panel sideways" tabindex="0" aria-label="Keys">
         <table>

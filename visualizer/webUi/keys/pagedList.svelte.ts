@@ -25,6 +25,8 @@ export class PagedList<Filter, Reply extends Page> {
   readonly filter = $derived(this.#requested.filter);
   /** The reply to an earlier filter is shown while the next one loads, but not if that has failed. */
   readonly shown = $derived(this.errorMessage === '' || this.latest?.filter === this.filter ? this.latest : undefined);
+  /** The number of matching rows, which is unknown while the list cannot be read. */
+  readonly total = $derived(this.errorMessage === '' ? this.latest?.page.total : undefined);
 
   /** Must be called while a component is initialised. */
   constructor(
