@@ -37,6 +37,7 @@ const mail = defineJob({ name: 'mail', run: untilAborted });
 let finishFax = (): void => {};
 const fax = defineJob({ name: 'fax', run: () => new Promise<void>((resolve) => (finishFax = resolve)) });
 const hook = defineJob({ name: 'hook', run: async (gateway: string) => callGateway(gateway) });
+const call = defineJob({ name: 'call', run: async (gateway: string) => callGateway(gateway) });
 
 const startShop = (servers: string) => {
   const pool = { workers: 1, isolation: 'inline', keepMs: 3_600_000 } as const;
@@ -47,6 +48,7 @@ const startShop = (servers: string) => {
     jobs(mail, pool),
     jobs(fax, pool),
     jobs(hook, { ...pool, lanes: { concurrency: 1 } }),
+    jobs(call, { ...pool, lanes: { concurrency: 1 } }),
   ];
   return createSystem({ name: 'shop', namespace: '', nats: { servers }, children });
 };
@@ -306,4 +308,26 @@ it('filters by lane, and pauses, resends, cancels and resumes only that lane', a
   await button(page, 'Cancel the job held in acme-2').click();
   await answer(page, 'Cancel job');
   await expectState(other, 'held', 'cancelled');
+});
+
+it('shows a count beside a filter only if choosing it would list that many jobs', async () => {
+  await system.pool(call).lane('held').pause();
+  await system.pool(call).lane('held').submit('phone', { id: 'first' });
+  await system.pool(call).lane('broken').submit('phone', { id: 'second' });
+  const page = await open('call');
+  const tabs = page.getByRole('navigation', { name: 'States' }).getByRole('button');
+  const labels = async () =>
+    (await tabs.or(page.getByRole('option')).allTextContents()).map((text) => text.trim()).join(', ');
+  await button(page, 'failed 1').waitFor();
+  expect
+    .soft(await labels())
+    .toBe('All, waiting 1, failed 1, Any status, unfinished (1), finished (1), unreadable (0)');
+  for (const [name, text] of Object.entries({ Lane: 'held', Key: 'first' })) {
+    const filter = page.getByRole('searchbox', { name, exact: true });
+    await filter.fill(text);
+    await expectKeys(page, ['first']);
+    expect(await labels()).toBe('All, waiting, failed, Any status, unfinished, finished, unreadable');
+    await filter.clear();
+    await expectKeys(page, ['second', 'first']);
+  }
 });

@@ -67,6 +67,13 @@ $effect(() => {
   if (searchedState !== undefined) untrack(() => list.reload());
 });
 
+/** The process counts without filters, so the counts of one filter's choices hold only while no other filter is set. */
+const showsCounts = (filter: keyof KeysQuery): boolean =>
+  list.total !== undefined &&
+  (['state', 'status', 'abandoned', 'search', 'lane'] as const).every((name) => name === filter || !query[name]);
+/** A job that has failed or was cancelled has the status `done` too. */
+const jobStatusLabels: Readonly<Record<string, string>> = { active: 'unfinished', done: 'finished' };
+
 const rows = $derived(page?.actors ?? []);
 const fields = $derived(Object.keys(rows[0]?.fields ?? {}));
 const lane = $derived(list.filter.lane);
@@ -104,7 +111,9 @@ const onkeydown = ({ key }: KeyboardEvent): void => {
         {#each counts as [path, actorCount] (path)}
           <button class="quiet" aria-pressed={query.state === path} onclick={() => selectState(path)}>
             {path}
-            <span class="number">{formatNumber(actorCount)}</span>
+            {#if showsCounts('state')}
+              <span class="number">{formatNumber(actorCount)}</span>
+            {/if}
           </button>
         {/each}
       </nav>
@@ -137,14 +146,15 @@ const onkeydown = ({ key }: KeyboardEvent): void => {
       >
         <option value="">Any status</option>
         {#each Object.entries(page.statuses) as [name, actorCount] (name)}
-          <option value={name}>{name} ({formatNumber(actorCount)})</option>
+          {@const label = (isPool && jobStatusLabels[name]) || name}
+          <option value={name}>{showsCounts('status') ? `${label} (${formatNumber(actorCount)})` : label}</option>
         {/each}
       </select>
     {/if}
     {#if list.total !== undefined}
       <span class="dim" role="status">{countText(list.total, noun)}</span>
     {/if}
-    {#if page?.statuses?.unreadable}
+    {#if page?.statuses?.unreadable && showsCounts('status')}
       <span class="bad">{formatNumber(page.statuses.unreadable)} unreadable</span>
     {/if}
     {#if page?.abandoned || query.abandoned}
@@ -153,7 +163,7 @@ const onkeydown = ({ key }: KeyboardEvent): void => {
           type="checkbox"
           bind:checked={() => !!query.abandoned, (isOn) => list.filterBy({ abandoned: isOn || undefined })}
         >
-        {formatNumber(page?.abandoned ?? 0)}
+        {showsCounts('abandoned') ? formatNumber(page?.abandoned ?? 0) : 'Only'}
         with abandoned work
       </label>
     {/if}
