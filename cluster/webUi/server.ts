@@ -235,7 +235,8 @@ const requireToken = (route: Route): Route => ({
   handle: (context) => {
     if (!isSameOrigin(context.request.headers)) throw new OriginError('Origin', 'expected the origin of this web UI');
     if (hasAccessToken(context.request)) return route.handle(context);
-    const message = 'This address has expired. Run isochron viz, and open the address that it prints.';
+    const message =
+      'This address has expired. Run isochron viz (with --operator to make changes), and open the address that it prints.';
     throw new IsochronError('KEY_DENIED', 403, message);
   },
 });

@@ -83,9 +83,9 @@ it('an address ends with its process, and its tab gains nothing from the next se
     const { address } = viz;
     const page = await openOrder(address);
     await viz.stop();
-    await page.getByText(/connection to the web UI server was lost.*run isochron viz/).waitFor();
+    await page.getByText(/connection to the web UI server was lost.*run isochron viz.*--operator/).waitFor();
     viz = await startViz('--port', port, '--operator');
-    await page.getByText(/^This address has expired.*run isochron viz/).waitFor();
+    await page.getByText(/^This address has expired.*run isochron viz.*--operator/).waitFor();
     await expect(openTab(address)).rejects.toThrow('403');
     await page.reload();
     await page.getByText(/^This address has expired/).waitFor();
@@ -129,4 +129,16 @@ it('shows no count for a list that cannot be read', async () => {
   await system.stop();
   await page.getByRole('alert').nth(1).waitFor();
   expect(await page.getByRole('main').innerText()).not.toMatch(/\b0 (dead letters|actors)|\(0\)|No actors/);
+});
+
+it('tells an expired tab how to get control again, and mentions no request that the user did not make', async () => {
+  await startShop();
+  const viz = await startViz('--port', '0', '--operator');
+  const page = await visit(browser, `${viz.address}&view=actors&actor=shop/invoice`);
+  onTestFinished(() => page.close());
+  await page.getByText('0 actors').waitFor();
+  await viz.stop();
+  await page.getByText(/dead letters could not be read.*not connected/).waitFor();
+  expect.soft(await page.getByRole('main').innerText()).not.toContain('nothing was sent');
+  expect(await page.getByText(/this address has expired/).innerText()).toContain('--operator');
 });

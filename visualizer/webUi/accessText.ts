@@ -4,7 +4,7 @@
 export const readOnlyAdvice =
   'This address is read-only. To make changes, run isochron viz with --operator, and open the address that it prints.';
 
-const newAddressAdvice = 'run isochron viz, and open the address that it prints.';
+const newAddressAdvice = 'run isochron viz (with --operator to make changes), and open the address that it prints.';
 
 export const serverGoneText = `The connection to the web UI server was lost. If its command has exited, this address has expired: ${newAddressAdvice}`;
 export const tokenEndedText = `This address has expired, or is incomplete. An address works only while the command that served it is running. For a new one, ${newAddressAdvice}`;

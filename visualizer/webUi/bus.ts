@@ -12,6 +12,7 @@ import type {
 import { fromBase64 } from '../../protocol/bytes.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import { BusSocket, type SocketListener } from './busSocket.ts';
+import { notConnectedText } from './commands/outcome.ts';
 import { SlowDevices } from './slowDevices.ts';
 
 export type { MessageFilter };
@@ -50,7 +51,7 @@ export class BrowserBus {
 
   /** The tab has its own timeout, because the server or a tunnel to it may hang. */
   #request(request: TabRequest, call: Call): Promise<unknown> {
-    if (!this.#socket.isReady) return Promise.reject(new BusUnavailableError('not connected, so nothing was sent'));
+    if (!this.#socket.isReady) return Promise.reject(new BusUnavailableError(notConnectedText));
     return new Promise((resolve, reject) => {
       const settle = (finish: (outcome: unknown) => void, outcome: unknown): void => {
         clearTimeout(timer);

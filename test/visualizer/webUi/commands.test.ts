@@ -7,7 +7,7 @@ import { UnitStateError } from '../../../runtime/core/errors.ts';
 import { previewEvent } from '../../../runtime/core/machine/preview.ts';
 import { toBoundedPlainData } from '../../../runtime/observability/plain.ts';
 import { parseEventDraft } from '../../../visualizer/webUi/actor/panes/eventDraft.ts';
-import { outcomeOfError, uiErrorText } from '../../../visualizer/webUi/commands/outcome.ts';
+import { notConnectedText, outcomeOfError, uiErrorText } from '../../../visualizer/webUi/commands/outcome.ts';
 import { publishOutcome } from '../../../visualizer/webUi/members/publishOutcome.ts';
 
 test.each([
@@ -15,10 +15,15 @@ test.each([
   ['unknown', new BusUnavailableError('the connection was lost')],
   ['unknown', new UnitStateError('a/b', 'did not acknowledge the event', { outcome: 'unknown' })],
   ['failed', new UnitStateError('a/b', 'is not running')],
-  ['failed', new BusUnavailableError('not connected, so nothing was sent')],
   ['failed', new NoRespondersError('a', 'actor.send')],
 ])('the outcome is %s after "%s"', (kind, error) => {
   expect(outcomeOfError(error).kind).toBe(kind);
+});
+
+test('without a connection, only a command says that nothing was sent', () => {
+  const error = new BusUnavailableError(notConnectedText);
+  expect(uiErrorText(error)).toBe('this tab is not connected');
+  expect(outcomeOfError(error)).toEqual({ kind: 'failed', text: 'this tab is not connected, so nothing was sent' });
 });
 
 test.each([

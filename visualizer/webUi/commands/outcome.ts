@@ -24,11 +24,15 @@ export const uiErrorText = (error: unknown): string =>
 /** After these errors, and after any timeout (status 504), the request may or may not have taken effect. */
 export const unconfirmedCodes = ['ASK_TIMEOUT', 'BUS_UNAVAILABLE', 'REPLY_INVALID', 'STORE_FAILED'];
 
+/** Polls fail with this text too, so only the outcome of a command adds that nothing was sent. */
+export const notConnectedText = 'this tab is not connected';
+
 export const outcomeOfError = (error: unknown): Outcome => {
   const text = uiErrorText(error);
+  if (text === notConnectedText) return { kind: 'failed', text: `${text}, so nothing was sent` };
   const { status, code = '', details }: Partial<IsochronError> = error instanceof IsochronError ? error : {};
   const isUnconfirmed = status === 504 || unconfirmedCodes.includes(code) || details?.outcome === 'unknown';
-  return isUnconfirmed && !text.endsWith('nothing was sent')
+  return isUnconfirmed
     ? { kind: 'unknown', text: `The outcome is unknown, so check it before you try again: ${text}` }
     : { kind: 'failed', text };
 };
