@@ -6,6 +6,7 @@ import { isDate, isMap, isPlainObject, isSet } from '../../../protocol/valueType
  * lack their private fields.
  */
 export const deepCopy = (value: unknown, copies = new Map<unknown, unknown>()): unknown => {
+  if (typeof value !== 'object' || value === null) return value;
   if (copies.has(value)) return copies.get(value);
   const cacheCopy = <T>(copy: T): T => {
     copies.set(value, copy);
@@ -29,15 +30,14 @@ export const deepCopy = (value: unknown, copies = new Map<unknown, unknown>()): 
   }
   if (isDate(value)) return cacheCopy(new Date(value));
   if (ArrayBuffer.isView(value) && !(value instanceof DataView)) return cacheCopy(copyTypedArray(value));
-  if (typeof value !== 'object' || value === null || !isPlainObject(value)) return value;
-  const copy: object = cacheCopy(Object.create(Object.getPrototypeOf(value) as object | null));
+  if (!isPlainObject(value)) return value;
+  const copy: Record<string, unknown> = cacheCopy(Object.create(Object.getPrototypeOf(value) as object | null));
   for (const [key, item] of Object.entries(value)) {
-    Object.defineProperty(copy, key, {
-      value: deepCopy(item, copies),
-      enumerable: true,
-      writable: true,
-      configurable: true,
-    });
+    const field = deepCopy(item, copies);
+    // An assignment is much faster, but an inherited name such as `__proto__` would intercept it.
+    if (key in copy)
+      Object.defineProperty(copy, key, { value: field, enumerable: true, writable: true, configurable: true });
+    else copy[key] = field;
   }
   shareOtherProperties(value, copy);
   return copy;
