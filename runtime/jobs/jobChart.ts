@@ -4,6 +4,7 @@
  */
 import { anyDefinition } from '../core/definition/define.ts';
 import { task } from '../core/definition/placeholder.ts';
+import type { MachineView } from '../core/machine/view.ts';
 import { setup } from '../core/machine/xstate.ts';
 import { restartableTag } from '../durable/activation/deadLetters.ts';
 import { lateEventsMeta } from '../durable/activation/failedEvents.ts';
@@ -31,6 +32,16 @@ export const valueBytesMax = recordBytesMax - 2 * progressBytesMax;
 
 /** The tag of a `working` job that has a worker. It is not stored, so only the job's owner reports it. */
 export const runningTag = 'running';
+
+export const noTags: ReadonlySet<string> = new Set();
+
+export const finalViewOf = (value: MachineView['value'], context: unknown): MachineView => ({
+  status: 'done',
+  value,
+  context,
+  tags: noTags,
+  error: undefined,
+});
 
 export const jobChart = setup({
   types: { context: {} as JobContext, events: {} as { readonly type: 'submit' | 'cancel' } },

@@ -279,9 +279,10 @@ export interface StateCopy {
 export const encodeWithSizeEstimate = (
   value: unknown,
   name: string,
+  depth = 0,
 ): { readonly value: unknown; readonly bytesMax: number } => {
   const encoder = new Encoder([name]);
-  return { value: encoder.encode(value, 0), bytesMax: encoder.bytesMax };
+  return { value: encoder.encode(value, depth), bytesMax: encoder.bytesMax };
 };
 
 /**

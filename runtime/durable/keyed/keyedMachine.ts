@@ -45,7 +45,7 @@ import {
   versionOf,
   withoutOutput,
 } from '../../core/state/finished.ts';
-import { decodeValue, encodeValue, stateStartDepth } from '../../core/state/values.ts';
+import { decodeValue, encodeWithSizeEstimate, stateStartDepth } from '../../core/state/values.ts';
 import { withoutSecrets } from '../../observability/log/redact.ts';
 import type { Activation, ActivationHost, Runner, RunnerResult } from '../activation/activation.ts';
 import type { ActorRecord } from '../activation/actorRecord.ts';
@@ -125,6 +125,7 @@ export class KeyedMachine implements Runner, RunOwner, ChildHooks {
   #viewedSteps: Parameters<Observer>[] | undefined;
   /** Until this time on the monotonic clock, a new final state does not expire, however long its commit has taken. */
   #keepsResultUntilMs = Number.NEGATIVE_INFINITY;
+  #hasNewResult = false;
 
   constructor(options: KeyedMachineOptions, record: ActorRecord) {
     this.#options = options;
@@ -390,6 +391,13 @@ export class KeyedMachine implements Runner, RunOwner, ChildHooks {
     this.#keepsResultUntilMs = Math.min(this.#keepsResultUntilMs, this.partition.clock.elapsed() + resultLifetimeMinMs);
   }
 
+  /** Returns the encoded final state if the actor has finished since the last call. */
+  takeNewResult(): ActorRecord['finalState'] {
+    const result = this.#hasNewResult ? this.record.finalState : undefined;
+    this.#hasNewResult = false;
+    return result;
+  }
+
   /** Deletes the actor's state, so that the next event starts it from scratch. `erases` also wipes it from disk. */
   delete({ erases }: { readonly erases: boolean }): void {
     const { jobEventsOnDeletion } = this.stored;
@@ -620,14 +628,15 @@ export class KeyedMachine implements Runner, RunOwner, ChildHooks {
     const { host, id, partition } = this.#options;
     const atMs = partition.clock.now();
     this.#keepsResultUntilMs = Number.POSITIVE_INFINITY;
+    this.#hasNewResult = true;
     const retention = retentionOf({ atMs }, host.settings.keepMs, atMs);
     const state = finalStateOf(host.definition, view);
     const error = storeWithFallbacks([state, withoutOutput(state)], (candidate) => {
-      const encoded = encodeValue(candidate, '', stateStartDepth) as VisibleState;
-      const { length } = encodeCbor(encoded);
+      const { value: encoded, bytesMax } = encodeWithSizeEstimate(candidate, '', stateStartDepth);
       const limit = recordLimitOf(host.world) - reservedBytes;
-      if (length > limit) throw new RecordTooLargeError(this.record.key, length, limit);
-      this.stored.finish({ ...encoded, ...versionOf(host.definition), ...retention });
+      const bytes = bytesMax > limit ? encodeCbor(encoded).length : bytesMax;
+      if (bytes > limit) throw new RecordTooLargeError(this.record.key, bytes, limit);
+      this.stored.finish(Object.assign(encoded as VisibleState, versionOf(host.definition), retention));
     });
     if (error === undefined) return;
     host.world.log.error('output_not_stored', { unit: id, why: errorText(error) });

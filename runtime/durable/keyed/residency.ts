@@ -1,6 +1,7 @@
 /**
  * Decides when one keyed actor leaves memory (is *passivated*), and when it must be activated again. An actor leaves
- * after `idleMs` without an event, sooner if no caller has used it, and at once if the memory budget evicts it.
+ * after `idleMs` without an event, sooner if no caller has used it, and at once if it finishes or the memory budget
+ * evicts it.
  */
 import type { Clock } from '../../../timing/clock.ts';
 import { Timeout } from '../../../timing/timeout.ts';
@@ -93,6 +94,16 @@ export class Residency implements Evictable {
     if (this.#actor.activation.hasEnded) return;
     this.#lastUsedMs = Number.NEGATIVE_INFINITY;
     this.#checkIdleAfter(0);
+  }
+
+  /**
+   * Passivates an actor that has just finished, and returns whether it could. Its objects are then still young, and cost
+   * the garbage collector almost nothing.
+   */
+  passivateFinished(expiresInMs = Number.POSITIVE_INFINITY): boolean {
+    if (this.#isBusy || this.#mustDeliver || expiresInMs <= 2 * this.#host.settings.preloadMs) return false;
+    this.#passivate();
+    return true;
   }
 
   evict(): void {

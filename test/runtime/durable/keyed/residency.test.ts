@@ -167,3 +167,66 @@ test.each([
   const limits = { heapBytes: heapMb * mebibyte, totalBytes: totalMb * mebibyte, nodeOptions };
   expect(budgetBytesOf(limits) / mebibyte).toBeCloseTo(budgetMb);
 });
+
+describe.each(storageKinds)('a finished actor on %s', (storage) => {
+  const deployOrders = async (keepMs: number) => {
+    const { start, settle, clock } = createDeployment(storage);
+    const order = defineActor({
+      name: 'order',
+      durable: { version: 1 },
+      machine: setup({}).createMachine({
+        initial: 'open',
+        states: { open: { on: { pay: 'paid' } }, paid: { type: 'final' } },
+      }),
+    });
+    const { system, metrics } = await start([keyed(order, { keepMs })]);
+    const ref = system.actor(order, 'a');
+    return {
+      clock,
+      pay: (id: string) => settle(ref.request({ type: 'pay' }, { id, until: 'paid' })),
+      storedKeys: async () => (await settle(system.keys(order))).actors,
+      residentCount: () => metrics.read().find(({ name }) => name === 'actors_resident')?.value,
+    };
+  };
+  const paid = { outcome: 'handled', view: { value: 'paid' } };
+
+  test('leaves memory at once, still recognises a retry, and expires without another call', async () => {
+    const { clock, pay, storedKeys, residentCount } = await deployOrders(100_000);
+    for (const id of ['first', 'second']) {
+      expect(await pay(id)).toMatchObject(paid);
+      expect(residentCount()).toBe(0);
+      if (id === 'first') expect(await pay(id)).toMatchObject(paid);
+      await clock.advance(95_000);
+      expect(await storedKeys()).toHaveLength(1);
+      await clock.advance(10_000);
+      expect(await storedKeys()).toEqual([]);
+    }
+  });
+
+  test('stays in memory if it is about to expire', async () => {
+    const { clock, pay, storedKeys, residentCount } = await deployOrders(5_000);
+    expect(await pay('first')).toMatchObject(paid);
+    expect(residentCount()).toBe(1);
+    await clock.advance(6_000);
+    expect(await storedKeys()).toEqual([]);
+  });
+});
+
+test('a finished actor stays in memory while its outbox cannot be delivered', async () => {
+  const { start, settle, clock } = createDeployment('a broker');
+  const ledger = defineActor({ name: 'ledger', durable: { version: 1 }, machine: setup({}).createMachine({}) });
+  const order = defineActor({
+    name: 'order',
+    durable: { version: 1 },
+    machine: setup({ actions: { book: action() } }).createMachine({
+      initial: 'open',
+      states: { open: { on: { pay: { target: 'paid', actions: 'book' } } }, paid: { type: 'final' } },
+    }),
+    effects: (world) => ({ book: () => void world.actor(ledger, 'main').send({ type: 'book' }) }),
+  });
+  const { system, metrics } = await start([keyed(order), keyed(ledger, { runsHere: false })]);
+  await settle(system.actor(order, 'a').send({ type: 'pay' }));
+  await clock.advance(1_000);
+  const gauges = metrics.read().filter(({ name }) => name === 'actors_resident');
+  expect(gauges.map(({ value }) => value).sort()).toEqual([0, 1]);
+});
