@@ -160,3 +160,7 @@ test.each([
   expect(minutes).toEqual(expected);
   expect((await settle(system.actor(order, 'A').snapshot())).value).toBe('failed');
 });
+
+test('RetryAfterError refuses a delay in place of its options, which it would otherwise ignore', () => {
+  expect(() => new RetryAfterError('busy', 60_000 as never)).toThrow('takes its delay as `{ delayMs }`');
+});
