@@ -34,6 +34,11 @@ describe.each(storageKinds)('on %s', (kind) => {
     return { clock, settle, system, metrics, hook, pool, endpoint, submit, fail, letters: system.deadLettersOf(hook) };
   };
 
+  test('the error for a misspelt state lists the states of unfinished jobs too', async () => {
+    const { settle, system, hook } = await open();
+    await expect(settle(system.keys(hook, { state: 'wating' }))).rejects.toThrow(/running, retrying, waiting, delayed/);
+  });
+
   test('keys lists the jobs of exactly one lane, and never a lane record', async () => {
     const { settle, system, hook, pool, submit } = await open();
     for (const lane of ['acme', 'idle']) await settle(pool.lane(lane).pause());

@@ -7,6 +7,7 @@
  * look at every row in order to count their matches.
  */
 import { isPathActive } from '../../../../protocol/supervisor/withoutSchemas.ts';
+import { unfinishedJobStates } from '../../../../protocol/supervisor/workText.ts';
 import type { RecordVisitor } from '../../../../storage/actorStorage.ts';
 import { isPageToken } from '../../../../storage/tokens.ts';
 import { forEachItem, forEachRow, type Turns } from '../../../../storage/turns.ts';
@@ -248,7 +249,7 @@ export class KeyIndex implements RecordVisitor {
    */
   #checkState(state: string): void {
     const { machine, name } = this.#definition;
-    const statePaths = statePathsOf(machine);
+    const statePaths = [...new Set([...(this.jobs ? unfinishedJobStates : []), ...statePathsOf(machine)])];
     if (statePaths.includes(state) || this.#table.states.all.some(({ value }) => isInState(state, value))) return;
     const hint =
       statePaths.length === 0
