@@ -89,6 +89,12 @@ const failedRequestsCheckMs = 3_600_000;
 const lettersBytesMax = 990_000;
 const remoteStatus = (): SenderStatus => 'remote';
 
+/** The outbox outlives a deleted actor. A closure from the constructor would retain that actor's whole state. */
+const createSpaceCheck =
+  (current: { readonly record: ActorRecord }) =>
+  (bytes: number): void =>
+    current.record.store.checkSpace(bytes);
+
 export class ActorRecord {
   readonly key: string;
   readonly store: ActorStore;
@@ -157,7 +163,7 @@ export class ActorRecord {
       if (countsAsTable(suffix)) this.#tableBytes += entry?.length ?? 0;
       return entry && decodeEntry(key, entry, () => {});
     };
-    const checkSpace = (bytes: number): void => this.#current.record.store.checkSpace(bytes);
+    const checkSpace = createSpaceCheck(this.#current);
     this.outbox =
       predecessor?.outbox ?? new Outbox({ onChange, checkSpace, ...options.outbox }, takeEntry(outboxSuffix));
     this.letters = predecessor?.letters ?? new UnstoredLetters(options.letters, takeEntry(unstoredLettersSuffix));

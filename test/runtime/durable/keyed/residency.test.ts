@@ -1,7 +1,11 @@
 /** When a keyed actor leaves memory, and that an eviction changes nothing but the number of loads. */
+import { setImmediate } from 'node:timers/promises';
+import { setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { assign, setup } from 'xstate';
 import { type AnyDefinition, action, defineActor, delay, keyed, task } from '../../../../index.ts';
+import { ActorRecord } from '../../../../runtime/durable/activation/actorRecord.ts';
 import { budgetBytesOf } from '../../../../runtime/durable/keyed/memoryBudget.ts';
 import { deadLetterLimits } from '../../../../storage/actorStorage.ts';
 import { createDeployment, type StorageKind, storageKinds } from '../../../support/durable/deployment.ts';
@@ -229,4 +233,33 @@ test('a finished actor stays in memory while its outbox cannot be delivered', as
   await clock.advance(1_000);
   const gauges = metrics.read().filter(({ name }) => name === 'actors_resident');
   expect(gauges.map(({ value }) => value).sort()).toEqual([0, 1]);
+});
+
+test('a deleted actor whose activation continues does not retain its former record', async () => {
+  setFlagsFromString('--expose-gc');
+  const collectGarbage = runInNewContext('gc');
+  const { start, settle } = createDeployment('a local store');
+  const note = defineActor({
+    name: 'note',
+    durable: { version: 1 },
+    machine: setup({}).createMachine({ on: { write: {} } }),
+  });
+  const { system } = await start([keyed(note)]);
+  const deletedRecords: WeakRef<object>[] = [];
+  const { createSuccessor } = ActorRecord.prototype;
+  // A spy would itself retain the record.
+  ActorRecord.prototype.createSuccessor = function (erases) {
+    deletedRecords.push(new WeakRef(this));
+    return createSuccessor.call(this, erases);
+  };
+  onTestFinished(() => {
+    ActorRecord.prototype.createSuccessor = createSuccessor;
+  });
+  for (const _ of [1, 2]) {
+    await settle(system.actor(note, 'a').send({ type: 'write' }));
+    await settle(system.forget(note, 'a'));
+  }
+  await setImmediate();
+  collectGarbage();
+  expect(deletedRecords.map((record) => record.deref() === undefined)).toEqual([true, true]);
 });
