@@ -106,11 +106,12 @@ export class UnstoredLetters {
   }
 
   /**
-   * Resolves when the attempt that moves newly committed letters has ended, so that a caller who learns of a failure can
-   * list its dead letter. Undefined if there is no such attempt.
+   * Resolves when the attempt that moves newly committed or loaded letters has ended, so that a caller who learns of a
+   * failure can list its dead letter. Undefined if there is no such attempt.
    */
   get firstAttempt(): Promise<void> | undefined {
-    return this.#isStoring && !this.#isDelayed ? this.#whenAttemptEnds() : undefined;
+    const isRetrying = this.#isDelayed && this.#nextAttempt !== undefined;
+    return this.#isStoring && !isRetrying ? this.#whenAttemptEnds() : undefined;
   }
 
   /** Returns a promise to await before asking again, while a letter that does not fit into the record is unstored. */
