@@ -1,8 +1,10 @@
 /** Power cuts and failing flushes lose nothing that was acknowledged or read. test/long/ runs further seeds. */
 // @module-tag slow
 import { spawnSync } from 'node:child_process';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
+import { DiskModel, type TraceRecord } from '../../support/durable/powerCuts/diskModel.ts';
 import { simulatePowerCuts } from '../../support/durable/powerCuts/simulate.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
@@ -48,4 +50,19 @@ test.each([
   const env = { ...process.env, STORE_MODULE, STORE_FILE: join(temporaryDirectory(), 'app.db') };
   const result = spawnSync(process.execPath, ['-e', script, exitDuringCommit], { env, encoding: 'utf8' });
   expect(result).toMatchObject({ status: 0, stderr: '' });
+});
+
+test('in the disk model, a flush that ends late does not undo a later one', () => {
+  const disk = new DiskModel();
+  const apply = (kind: TraceRecord['kind'], number: number, text = '') =>
+    disk.apply({ kind, file: 'log', number, data: Buffer.from(text) });
+  apply('write', 0, 'old');
+  apply('flushing', 1);
+  apply('write', 0, 'new');
+  apply('flushing', 2);
+  apply('flushed', 2);
+  apply('flushed', 1);
+  const folder = temporaryDirectory();
+  disk.cutPower(folder, () => false);
+  expect(readFileSync(join(folder, 'log'), 'utf8')).toBe('new');
 });

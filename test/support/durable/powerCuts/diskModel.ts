@@ -37,6 +37,9 @@ class ModelFile {
   /** The blocks that are dirty or being flushed. */
   readonly #unflushed: Blocks = new Map();
   readonly #flushesByThread = new Map<number, Blocks>();
+  /** Numbers the versions of blocks in the order of their writes. */
+  readonly #versions = new WeakMap<Buffer, number>();
+  #lastVersion = 0;
   #size = 0;
 
   write(offset: number, data: Buffer): void {
@@ -44,6 +47,7 @@ class ModelFile {
       const block = Buffer.from(this.#cache.get(index) ?? Buffer.alloc(blockBytes));
       const start = offset - index * blockBytes;
       data.copy(block, Math.max(0, start), Math.max(0, -start));
+      this.#versions.set(block, ++this.#lastVersion);
       this.#cache.set(index, block);
       this.#unflushed.set(index, block);
     }
@@ -62,9 +66,15 @@ class ModelFile {
 
   endFlush(thread: number, hasSucceeded: boolean): void {
     for (const [index, block] of this.#flushesByThread.get(thread) ?? []) {
-      if (hasSucceeded) this.#disk.set(index, block);
+      // Flushes can end out of order, but a disk never returns to an earlier version of a block.
+      const isNewer = this.#versionOf(block) > this.#versionOf(this.#disk.get(index));
+      if (hasSucceeded && isNewer) this.#disk.set(index, block);
       if (this.#unflushed.get(index) === block) this.#unflushed.delete(index);
     }
+  }
+
+  #versionOf(block: Buffer | undefined): number {
+    return (block && this.#versions.get(block)) ?? 0;
   }
 
   /** @param survives decides for each unflushed block whether it has reached the disk anyway */
