@@ -14,7 +14,7 @@ test.each(storageKinds)("on %s, changing a request's view does not change that o
   const { system } = await start([keyed(cart)]);
   for (const _ of [1, 2, 3]) {
     const { view } = await settle(system.actor(cart, 'a').request({ type: 'touch' }, { id: 'once' }));
-    expect(view.context.items).toEqual(['tea']);
-    view.context.items.push('cake');
+    expect(view?.context.items).toEqual(['tea']);
+    view?.context.items.push('cake');
   }
 });
