@@ -97,8 +97,8 @@ export class Residency implements Evictable {
   }
 
   /**
-   * Passivates an actor that has just finished, and returns whether it could. Its objects are then still young, and cost
-   * the garbage collector almost nothing.
+   * Passivates an actor that has just finished, and returns whether it could. Few finished actors are used again, and
+   * a stream of short workflows or jobs would otherwise fill the memory budget.
    */
   passivateFinished(expiresInMs = Number.POSITIVE_INFINITY): boolean {
     if (this.#isBusy || this.#mustDeliver || expiresInMs <= 2 * this.#host.settings.preloadMs) return false;
