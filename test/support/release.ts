@@ -8,7 +8,7 @@ import { fileURLToPath } from 'node:url';
 const repository = fileURLToPath(new URL('../..', import.meta.url));
 
 /** The newest release before this version. Update it with the first commit after a release. */
-export const previousRelease = { version: '0.10.0', commit: '8c5221d4d' } as const;
+export const previousRelease = { version: '0.11.0', commit: '348aadbe0' } as const;
 
 /** Checks whether a checkout has all files of a commit. `--missing` keeps a partial clone from fetching them. */
 export const hasCommit = (commit: string, checkout = repository): boolean => {
