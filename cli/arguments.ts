@@ -5,7 +5,13 @@
 import { UsageError } from '../cluster/errors.ts';
 import type { Context } from './context.ts';
 import type { ExitCode } from './exitCodes.ts';
-import { type ArgumentSpec, type CommandSpec, collectOptions, type OptionSpec } from './manifest/spec.ts';
+import {
+  type ArgumentSpec,
+  type CommandSpec,
+  collectOptions,
+  type OptionSpec,
+  type SubcommandSpec,
+} from './manifest/spec.ts';
 import { type ArgumentValue, parseValue, type ValueSpec } from './manifest/values.ts';
 import type { CommandName, DeclaredCommand } from './manifest.ts';
 
@@ -60,6 +66,23 @@ export const createValueParser = (name: string, spec: ValueSpec | undefined) => 
   const result = parseValue(spec, text);
   if ('expected' in result) throw new UsageError(`${name}: expected ${result.expected}, got '${text}'`);
   return result.value;
+};
+
+/**
+ * Checks the words after a subcommand against its declaration, so that a handler neither counts nor drops them.
+ * @throws UsageError if a word is missing, surplus or invalid
+ */
+export const checkOperands = (command: string, { args = [], name }: SubcommandSpec, words: readonly string[]): void => {
+  const path = `${command} ${name}`;
+  const missing = args.slice(words.length).find(({ required }) => required);
+  if (missing !== undefined)
+    throw new UsageError(`${path}: missing required argument <${missing.name}>: ${missing.summary}`);
+  for (const [index, word] of words.entries()) {
+    const spec = args[index] ?? args.find(({ variadic }) => variadic);
+    if (spec === undefined)
+      throw new UsageError(`${path}: too many arguments, starting with '${word}'; see: isochron ${path} --help`);
+    if (spec.mayBeEmpty !== true) createValueParser(`<${spec.name}>`, spec.value)(word);
+  }
 };
 
 const defaultValue = (option: OptionSpec): ArgumentValue | undefined => {

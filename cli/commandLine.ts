@@ -8,7 +8,14 @@ import { Argument, Command, CommanderError, Option } from 'commander';
 import { UsageError } from '../cluster/errors.ts';
 import { toSingleLine } from '../protocol/text.ts';
 import { version } from '../runtime/version.ts';
-import { createValueParser, type OptionValues, toCamelCase, type UntypedArguments, withDefaults } from './arguments.ts';
+import {
+  checkOperands,
+  createValueParser,
+  type OptionValues,
+  toCamelCase,
+  type UntypedArguments,
+  withDefaults,
+} from './arguments.ts';
 import type { CommandOutput, Context } from './context.ts';
 import { type ExitCode, exitCodeOf, exitCodes, reportError } from './exitCodes.ts';
 import { runHandler } from './handlers.ts';
@@ -128,6 +135,8 @@ export const parseCommandLine = (argv: readonly string[]): Invocation => {
       call = parsedCommand;
     });
     program.addCommand(command.copyInheritedSettings(program), { hidden: spec.hidden === true });
+    // Commander would count the operands of the longest subcommand. `resolveSubcommand` counts those of the chosen one.
+    command.allowExcessArguments(takesOnlySubcommands(spec));
   }
   try {
     program.parse([...moveStdinArgumentLast(expandHelpCommand(argv))], { from: 'user' });
@@ -199,16 +208,20 @@ const buildCommand = (spec: ManifestEntry, onParsed: (call: ParsedCommand) => vo
   if (spec.hidden === true) command.allowUnknownOption();
   return command.action(() => {
     for (const [index, { name }] of args.entries()) values[name] = command.processedArgs[index];
-    if (takesOnlySubcommands(spec)) values.action = resolveSubcommand(spec, command.args[0], values);
+    if (takesOnlySubcommands(spec)) values.action = resolveSubcommand(spec, command.args, values);
     onParsed({ spec, args: withDefaults(spec, values) });
   });
 };
 
 /**
- * Returns the name of the subcommand that `word` selects.
- * @throws UsageError if the subcommand is missing or unknown, or if it does not accept one of the given options
+ * Returns the name of the subcommand that the first word selects.
+ * @throws UsageError if the subcommand is missing or unknown, or if it does not accept the options or operands
  */
-const resolveSubcommand = (spec: CommandSpec, word: string | undefined, values: UntypedArguments): string => {
+const resolveSubcommand = (
+  spec: CommandSpec,
+  [word, ...operands]: readonly string[],
+  values: UntypedArguments,
+): string => {
   const { name: command, subcommands = [] } = spec;
   const subcommand = findSubcommand(spec, word);
   if (subcommand === undefined) {
@@ -224,6 +237,7 @@ const resolveSubcommand = (spec: CommandSpec, word: string | undefined, values: 
     const names = acceptingSubcommands.map((owner) => owner.name).join(', ');
     throw new UsageError(`--${name} applies to ${command} ${names}, not to ${command} ${word}`);
   }
+  checkOperands(command, subcommand, operands);
   return subcommand.name;
 };
 

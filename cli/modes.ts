@@ -63,6 +63,7 @@ const declaredModes: { readonly [Name in CommandName]?: readonly DeclaredMode<Na
   init: [{ text: 'with --nats', isActive: (_args, { globals }) => globals.nats !== undefined, refuses: ['network'] }],
   ps: [
     { text: 'with --keyed', isActive: ({ keyed }) => keyed !== undefined, refuses: ['all', 'watch'] },
+    { text: 'with an id', isActive: ({ id }) => id !== undefined, refuses: ['keyed'] },
     {
       text: 'without --keyed',
       isActive: ({ keyed }) => keyed === undefined,

@@ -7,7 +7,7 @@ import { confirmRisk } from '../confirm.ts';
 import { connectDeliveryService } from '../delivery/connection.ts';
 import { create, startUpgrade } from '../delivery/dealing.ts';
 import { log, nameBackup } from '../delivery/log.ts';
-import { formatBackupId, requireSingleOperand } from '../delivery/operands.ts';
+import { formatBackupId, requiredOperand } from '../delivery/operands.ts';
 import { register } from '../delivery/register.ts';
 import { contributeToReshare, removeHolder, startReshare, verifyHolders } from '../delivery/resharing.ts';
 import {
@@ -29,7 +29,7 @@ export const run: Handler<'delivery'> = async (context, args) => actions[args.ac
 // ── Retry and profile ───────────────────────────────────────────────────────
 
 const retry: Handler<'delivery'> = async (context, args) => {
-  const id = requireSingleOperand(args, 'a delivery id').toLowerCase();
+  const id = requiredOperand(args).toLowerCase();
   const { ask } = await connectDeliveryService(context);
   const record = await ask('delivery.retry', () => ({ delivery_id: id, by: callerName() }));
   context.output.confirmation(record, () => `${record.client_id} can request the share again`);
@@ -82,7 +82,7 @@ const repair: Handler<'delivery'> = async (context, args) => {
 
 const restore: Handler<'delivery'> = async (context, args) => {
   const { output } = context;
-  const backup = args.operands.length === 0 ? undefined : requireSingleOperand(args, 'a backup name');
+  const [backup] = args.operands;
   if (backup !== undefined) {
     const question = `Replace all deliveries with those in ${backup}?`;
     if (!(await confirmRisk(context, 'delivery restore replaces all deliveries', question))) return exitCodes.failure;

@@ -24,15 +24,8 @@ import { applyDeputyOption } from './membership/membership.ts';
 /** Threshold signing involves several validators, so it takes longer than an ordinary request. */
 const signingRequestOptions = { timeoutMs: 10_000 };
 
-/**
- * Returns the argument without whitespace, which copying a token can introduce.
- * @throws UsageError if it is missing
- */
-const requireSubjectArgument = (args: Arguments<'mat'>, expected: string): string => {
-  const subject = args.operand?.replace(/\s/g, '');
-  if (!subject) throw new UsageError(`mat ${args.action} needs ${expected}`);
-  return subject;
-};
+/** Returns the required operand without whitespace, which copying a token can introduce. */
+const subjectOf = ({ operand = '' }: Arguments<'mat'>): string => operand.replace(/\s/g, '');
 
 const connectValidator = async (context: Context) => {
   const connection = await connectOperator(context);
@@ -90,7 +83,7 @@ const requestToken = async (
 };
 
 const grant: Handler<'mat'> = async (context, args) => {
-  const subject = requireSubjectArgument(args, 'a device name, MAC or pseudonym');
+  const subject = subjectOf(args);
   const reply = await requestToken(context, await connectOperator(context), args, subject);
   context.output.result(reply, () => reply.token);
   const { epoch, issuers, matId, ttlMs } = reply.mat;
@@ -101,7 +94,7 @@ const grant: Handler<'mat'> = async (context, args) => {
 };
 
 const verify: Handler<'mat'> = async (context, args) => {
-  const token = requireSubjectArgument(args, 'a token in base64');
+  const token = subjectOf(args);
   const { bus, validator } = await connectValidator(context);
   const reply = await askVerb(bus, validator, 'mat.verify', { token });
   context.output.result(reply, () => reply.reason);
@@ -124,8 +117,7 @@ const columns: readonly TableColumn<ListedToken>[] = [
   },
 ];
 
-const list: Handler<'mat'> = async (context, args) => {
-  if (args.operand !== undefined) throw new UsageError('mat list takes no arguments');
+const list: Handler<'mat'> = async (context) => {
   const { bus, cluster, validator } = await connectValidator(context);
   const tokens: ListedToken[] = [];
   for (let cursor = 0, hasMore = true; hasMore; ) {
@@ -150,7 +142,7 @@ const list: Handler<'mat'> = async (context, args) => {
 };
 
 const revoke: Handler<'mat'> = async (context, args) => {
-  const subject = requireSubjectArgument(args, 'a token, its id, a pseudonym or a device');
+  const subject = subjectOf(args);
   const { bus, nodes, validator } = await connectValidator(context);
   const isDevice = nodes.some(({ name, role }) => name === subject && role === 'device');
   const target: Omit<VerbRequest<'mat.revoke'>, 'by'> = isDevice ? { device: subject } : parseRevocationTarget(subject);

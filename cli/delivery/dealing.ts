@@ -19,7 +19,7 @@ import { confirmRisk } from '../confirm.ts';
 import type { Context } from '../context.ts';
 import { exitCodes } from '../exitCodes.ts';
 import { connectDeliveryService, type DeliveryConnection, loadAdministratorKey } from './connection.ts';
-import { parseRecipients, requireSingleOperand } from './operands.ts';
+import { parseRecipients, requiredOperand } from './operands.ts';
 
 /**
  * The request timeout is long, because each part of a large secret may have to be written to several validators' disks.
@@ -81,7 +81,7 @@ const readSecret = (file: string): Uint8Array => {
 };
 
 export const create: Handler<'delivery'> = async (context, args) => {
-  const file = resolve(context.cwd, requireSingleOperand(args, 'the file that contains the secret'));
+  const file = resolve(context.cwd, requiredOperand(args));
   const recipients = parseRecipients(args);
   const { threshold } = args;
   if (recipients.length === 0 || threshold === undefined)

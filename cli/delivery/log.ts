@@ -8,7 +8,7 @@ import { resolve } from 'node:path';
 import { deliveryTablesName } from '../../actors/delivery/storage/schema.ts';
 import { callerName } from '../../cluster/connect.ts';
 import { readDeliveryEvents } from '../../cluster/delivery/events.ts';
-import { ClusterUnavailableError, UsageError } from '../../cluster/errors.ts';
+import { ClusterUnavailableError } from '../../cluster/errors.ts';
 import { clusterPaths } from '../../cluster/files/clusterFiles.ts';
 import { nodePaths } from '../../cluster/files/nodeFiles.ts';
 import { findCluster } from '../../cluster/findCluster.ts';
@@ -26,9 +26,7 @@ import { parseBackupId, parseClientName } from './operands.ts';
 type LogQuery = VerbRequest<'delivery.log'>;
 
 export const log: Handler<'delivery'> = async (context, args) => {
-  const [source, extraArgument] = args.operands;
-  if (extraArgument !== undefined)
-    throw new UsageError(`delivery log takes only one backup or file, but also got '${extraArgument}'`);
+  const [source] = args.operands;
   const file = source === undefined ? undefined : resolve(context.cwd, source);
   const isFile = file !== undefined && existsSync(file);
   const { client, since } = args;
@@ -88,11 +86,8 @@ const columns: readonly TableColumn<DeliveryEvent>[] = [
 ];
 
 export const nameBackup: Handler<'delivery'> = async (context, args) => {
-  const [id, ...words] = args.operands;
-  if (id === undefined || words.length !== 1)
-    throw new UsageError("delivery name needs a backup id and a name: delivery name <backup> 'vault key'");
+  const [id = '', text = ''] = args.operands;
   const backup_id = parseBackupId(id);
-  const [text = ''] = words;
   const { ask } = await connectDeliveryService(context);
   await ask('delivery.name', () => ({ backup_id, name: text.trim(), by: callerName() }));
   context.output.confirmation(

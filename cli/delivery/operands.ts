@@ -4,18 +4,8 @@ import { clientNameSchema } from '../../protocol/delivery/fields.ts';
 import type { Arguments } from '../arguments.ts';
 import { plain } from '../render/text.ts';
 
-/**
- * Returns the only argument after the subcommand.
- * @throws UsageError if it is missing or there are more
- */
-export const requireSingleOperand = (args: Arguments<'delivery'>, expected: string): string => {
-  const [operand, extraOperand] = args.operands;
-  const { action } = args;
-  if (operand === undefined) throw new UsageError(`delivery ${action} needs ${expected}`);
-  if (extraOperand !== undefined)
-    throw new UsageError(`delivery ${action} takes only ${expected}, but also got '${extraOperand}'`);
-  return operand;
-};
+/** Returns the operand of a subcommand that declares it as required, so that the parser has checked it. */
+export const requiredOperand = ({ operands: [operand = ''] }: Arguments<'delivery'>): string => operand;
 
 /** @throws UsageError if the text is not a valid client name */
 export const parseClientName = (text: string): string => {

@@ -24,11 +24,11 @@ import type { Context } from '../context.ts';
 import { type ExitCode, exitCodes } from '../exitCodes.ts';
 import { connectDeliveryService, type DeliveryConnection, loadAdministratorKey } from './connection.ts';
 import { assertNotExists, requireOutputPath, writeSecret } from './files.ts';
-import { formatBackupId, parseClientName, requireSingleOperand } from './operands.ts';
+import { formatBackupId, parseClientName, requiredOperand } from './operands.ts';
 
 /** Registers a holder's public key, generates a key for the holder, or signs the key that is already registered. */
 export const register: Handler<'delivery'> = async (context, args) => {
-  const clientId = parseClientName(requireSingleOperand(args, 'a client name'));
+  const clientId = parseClientName(requiredOperand(args));
   const publicKeyLine = args.key;
   if (publicKeyLine !== undefined && args.output !== undefined)
     throw new UsageError(

@@ -18,11 +18,11 @@ import { dateTimeText } from '../times.ts';
 import { connectDeliveryService, type DeliveryConnection, loadAdministratorKey } from './connection.ts';
 import { createDealer } from './dealing.ts';
 import { readSingleShare } from './files.ts';
-import { formatBackupId, parseBackupId, parseClientName, parseRecipients, requireSingleOperand } from './operands.ts';
+import { formatBackupId, parseBackupId, parseClientName, parseRecipients, requiredOperand } from './operands.ts';
 import { connectHolder } from './shares.ts';
 
 export const startReshare: Handler<'delivery'> = async (context, args) => {
-  const backup_id = parseBackupId(requireSingleOperand(args, 'a backup id'));
+  const backup_id = parseBackupId(requiredOperand(args));
   const newHolders = parseRecipients(args);
   const { threshold } = args;
   if ((newHolders.length === 0) !== (threshold === undefined))
@@ -123,7 +123,7 @@ const reshareText = (reply: VerbReply<'delivery.reshare'>): string => {
 };
 
 export const contributeToReshare: Handler<'delivery'> = async (context, args) => {
-  const file = resolve(context.cwd, requireSingleOperand(args, 'a share file'));
+  const file = resolve(context.cwd, requiredOperand(args));
   const share = readSingleShare(context, file);
   if (args.server.length === 0) await signPendingReshare(context, args, share.backupId);
   const client = await connectHolder(context, args);
@@ -158,9 +158,9 @@ const signPendingReshare = async (context: Context, args: Arguments<'delivery'>,
 };
 
 export const verifyHolders: Handler<'delivery'> = async (context, args) => {
-  const hasBackupId = args.operands.length > 0;
+  const [id] = args.operands;
   const request = {
-    ...(hasBackupId ? { backup_id: parseBackupId(requireSingleOperand(args, 'a backup id')) } : {}),
+    ...(id === undefined ? {} : { backup_id: parseBackupId(id) }),
     by: callerName(),
   };
   const { ask } = await connectDeliveryService(context);
@@ -175,7 +175,7 @@ export const verifyHolders: Handler<'delivery'> = async (context, args) => {
 };
 
 export const removeHolder: Handler<'delivery'> = async (context, args) => {
-  const clientId = parseClientName(requireSingleOperand(args, 'a client name'));
+  const clientId = parseClientName(requiredOperand(args));
   const risk = 'delivery remove revokes a holder, and only an administrator can undo it';
   if (!(await confirmRisk(context, risk, `Stop delivering shares to ${clientId}?`))) return exitCodes.failure;
   const { ask } = await connectDeliveryService(context);

@@ -33,7 +33,7 @@ import { selectCaFile } from '../loginOptions.ts';
 import { askNewPassphrase, askPassphrase } from '../passphrase.ts';
 import { connectDeliveryService } from './connection.ts';
 import { assertNotExists, isPipe, readAndParse, readSingleShare, requireOutputPath, writeSecret } from './files.ts';
-import { parseBackupId, requireSingleOperand } from './operands.ts';
+import { parseBackupId, requiredOperand } from './operands.ts';
 import { renderSharePage } from './paper.ts';
 
 // ── The key ─────────────────────────────────────────────────────────────────
@@ -46,8 +46,9 @@ export const generateOrPrintKey: Handler<'delivery'> = async (context, args) => 
     output.message(`fingerprint ${fingerprintOf(publicKey)}`);
     return publicKeyToLine(publicKey);
   };
-  if (args.operands.length > 0) {
-    const file = resolve(context.cwd, requireSingleOperand(args, 'a key file'));
+  const [existingKey] = args.operands;
+  if (existingKey !== undefined) {
+    const file = resolve(context.cwd, existingKey);
     const line = announcePublicKey((await readKey(context, file)).secret);
     output.result({ key: line, file }, () => line);
     return exitCodes.ok;
@@ -142,7 +143,7 @@ const endpointTransport = ({ cwd, globals }: Context, args: Arguments<'delivery'
 
 export const requestShare: Handler<'delivery'> = async (context, args) => {
   const { output, signal } = context;
-  const backupId = parseBackupId(requireSingleOperand(args, 'a backup id'));
+  const backupId = parseBackupId(requiredOperand(args));
   const file = requireOutputPath(context, args);
   const savedShare = readSavedShare(file, backupId);
   if (savedShare === undefined) assertNotExists(file);
@@ -195,7 +196,7 @@ const toShareJson = ({ backupId, index, threshold, total }: Share) => ({
 });
 
 export const confirmShare: Handler<'delivery'> = async (context, args) => {
-  const file = resolve(context.cwd, requireSingleOperand(args, 'a share file'));
+  const file = resolve(context.cwd, requiredOperand(args));
   const share = readSingleShare(context, file);
   const client = await connectHolder(context, args);
   const deliveryId = await client.prove(share, context.signal);
@@ -205,12 +206,6 @@ export const confirmShare: Handler<'delivery'> = async (context, args) => {
 };
 
 // ── Offline commands ────────────────────────────────────────────────────────
-
-const shareFileArguments = (args: Arguments<'delivery'>): readonly string[] => {
-  const names = args.operands;
-  if (names.length === 0) throw new UsageError(`delivery ${args.action} needs one or more share files`);
-  return names;
-};
 
 interface NamedShare {
   readonly name: string;
@@ -246,7 +241,7 @@ const throwLastFailure = (output: Context['output'], failures: readonly Isochron
 };
 
 export const checkShares: Handler<'delivery'> = async ({ cwd, output }, args) => {
-  const { failures, shares } = readShares(cwd, shareFileArguments(args));
+  const { failures, shares } = readShares(cwd, args.operands);
   for (const { name, share } of shares)
     output.result({ file: name, ...toShareJson(share) }, () => `${plain(name)}: ${shareSummary(share)}`);
   throwLastFailure(output, failures);
@@ -255,7 +250,7 @@ export const checkShares: Handler<'delivery'> = async ({ cwd, output }, args) =>
 
 export const printShare: Handler<'delivery'> = async (context, args) => {
   const file = requireOutputPath(context, args);
-  const name = requireSingleOperand(args, 'a share file');
+  const name = requiredOperand(args);
   const share = readSingleShare(context, resolve(context.cwd, name));
   writeSecret(file, renderSharePage(share, `${shareToText(share)}\n`));
   context.output.confirmation({ ...toShareJson(share), file }, () => `open ${file} in a browser to print it`);
@@ -287,7 +282,7 @@ const sufficientShares = (candidates: readonly NamedShare[]): readonly NamedShar
 export const combine: Handler<'delivery'> = async (context, args) => {
   const { cwd, output } = context;
   const file = requireOutputPath(context, args);
-  const { failures, shares } = readShares(cwd, shareFileArguments(args));
+  const { failures, shares } = readShares(cwd, args.operands);
   const sufficientSet = sufficientShares(shares);
   if (sufficientSet === undefined) throwLastFailure(output, failures);
   const usedShares = sufficientSet ?? shares;

@@ -11,7 +11,7 @@ import { type TableColumn, tableLines } from '../render/table.ts';
 import { formatCount, plain } from '../render/text.ts';
 import { dateTimeText } from '../times.ts';
 import { connectDeliveryService, type DeliveryConnection } from './connection.ts';
-import { formatBackupId, parseBackupId, parseClientName, requireSingleOperand } from './operands.ts';
+import { formatBackupId, parseBackupId, parseClientName } from './operands.ts';
 
 type Filter = Pick<VerbRequest<'delivery.list'>, 'status' | 'overdue'>;
 
@@ -27,11 +27,9 @@ const noFilter: readonly Filter[] = [{}];
 
 export const status: Handler<'delivery'> = async (context, args) => {
   const [id] = args.operands;
-  const parseId = (): string =>
-    parseBackupId(requireSingleOperand(args, 'a delivery id or backup id'), 'a delivery or a backup');
   const { client, state } = args;
   const selection = {
-    ...(id === undefined ? {} : { id: parseId() }),
+    ...(id === undefined ? {} : { id: parseBackupId(id, 'a delivery or a backup') }),
     ...(client === undefined ? {} : { client_id: parseClientName(client) }),
   };
   const { ask } = await connectDeliveryService(context);

@@ -245,7 +245,10 @@ const subcommands = [
     summary: 'label a backup',
     description: 'Sets the label that is shown next to a backup id.',
     json: '{backup_id, name}',
-    args: [backupArgument, { name: 'text', summary: 'the label', required: true }],
+    args: [
+      backupArgument,
+      { name: 'text', summary: "the label, or '' to remove it", required: true, mayBeEmpty: true },
+    ],
     examples: { 'isochron delivery name "$backup" "vault key"': 'label a backup' },
   },
   {

@@ -140,7 +140,7 @@ const replicateSubcommands = [
     json: syncJsonHelp,
     args: [
       { name: 'folder', summary: 'the folder to sync', required: true },
-      { name: 'line', summary: 'the invitation' },
+      { name: 'line', summary: 'the invitation', variadic: true },
     ],
     options: [
       ...syncOptions,

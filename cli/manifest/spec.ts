@@ -26,7 +26,7 @@ export interface CommandSpec extends HelpTopic {
   readonly hidden?: true;
 }
 
-/** A subcommand such as `mat grant`. Its `args` are only displayed; the parent's `args` do the parsing. */
+/** A subcommand such as `mat grant`. `checkOperands` enforces its `args`, whose values the parent's `args` receive. */
 export interface SubcommandSpec extends HelpTopic {
   readonly examples: Readonly<Record<string, string>>;
 }
@@ -40,6 +40,8 @@ export interface ArgumentSpec {
   readonly required?: true;
   /** Collects all remaining words. Only the last argument can be variadic. */
   readonly variadic?: true;
+  /** Lets an operand of a subcommand be the empty string. */
+  readonly mayBeEmpty?: true;
 }
 
 export interface OptionSpec {

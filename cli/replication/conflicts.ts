@@ -1,7 +1,6 @@
 /** `isochron conflicts` lists, shows and resolves files that two replicas changed concurrently. */
 import { resolve } from 'node:path';
 import { shellQuote } from '../../cluster/commandText.ts';
-import { UsageError } from '../../cluster/errors.ts';
 import { describeDelivery } from '../../replication/messages/summary.ts';
 import { callReplica } from '../../replication/process/controlApi.ts';
 import { mergeCommand, reftableRecoveryCommand } from '../../replication/process/mergeCommand.ts';
@@ -14,7 +13,7 @@ import { type DifferenceOptions, differenceLines } from '../render/differences.t
 import { type TableColumn, tableLines } from '../render/table.ts';
 import { formatCount, plain } from '../render/text.ts';
 import { timeText } from '../times.ts';
-import { type FileInFolder, locateFile } from './versions.ts';
+import { locateFile } from './versions.ts';
 
 const columns: readonly TableColumn<ConflictVersion>[] = [
   { title: 'computer', text: ({ region: replicaName }) => replicaName },
@@ -39,7 +38,7 @@ export const run = async (context: Context, args: Arguments<'conflicts'>): Promi
   const { output } = context;
   const { action } = args;
   if (action === 'list') return listConflicts(context, args);
-  const { folder, path } = resolveFileArgument(context, args);
+  const { folder, path } = locateFile(context.cwd, args.path ?? '', args.folder);
   if (action === 'show') return showConflict(context, folder, path);
   const { take: chosenReplica } = args;
   const resolution = await callReplica(
@@ -59,13 +58,6 @@ const listConflicts = async (context: Context, args: Arguments<'conflicts'>): Pr
   for (const conflict of conflicts) output.result(conflict, () => formatConflict(conflict));
   if (conflicts.length === 0) output.message('no conflicts');
   if (conflicts.length === resultsMax) output.message(`only the first ${resultsMax} conflicts are listed`);
-};
-
-const resolveFileArgument = ({ cwd }: Context, args: Arguments<'conflicts'>): FileInFolder => {
-  const { path } = args;
-  if (path === undefined)
-    throw new UsageError(`conflicts ${args.action} needs a file path; see: isochron conflicts list`);
-  return locateFile(cwd, path, args.folder);
 };
 
 const showConflict = async (context: Context, folder: string, path: string): Promise<undefined> => {

@@ -124,8 +124,7 @@ export const readInvitation = async (
   strategy: ConflictStrategy,
 ): Promise<(PreparedJoin & { readonly folder: string }) | undefined> => {
   const { clock, cwd, globals, random, signal } = context;
-  const [folderArgument, ...words] = args.paths;
-  if (folderArgument === undefined) throw new UsageError('replicate join needs a folder, which may be empty');
+  const [folderArgument = '', ...words] = args.paths;
   if (looksLikeInvitation(folderArgument))
     throw new UsageError('the folder must come first: isochron replicate join <folder> <invitation>');
   const folder = resolve(cwd, folderArgument);

@@ -6,7 +6,7 @@ import { UsageError } from '../../cluster/errors.ts';
 import { selectedSubfolders } from '../../replication/disk/selectiveSync.ts';
 import { callReplica } from '../../replication/process/controlApi.ts';
 import { isReplicated } from '../../replication/process/regionFile.ts';
-import { type Arguments, toCamelCase } from '../arguments.ts';
+import { type Arguments, checkOperands, toCamelCase } from '../arguments.ts';
 import type { Context } from '../context.ts';
 import type { ExitCode } from '../exitCodes.ts';
 import { collectOptions, findSubcommand } from '../manifest/spec.ts';
@@ -26,25 +26,26 @@ export const run = async (context: Context, args: Arguments<'replicate'>): Promi
   const subcommand = subcommands.get(firstArgument);
   const isFolder = extraArgument === undefined && shadowsSubcommand(firstArgument, folder);
   if (subcommand !== undefined && !isFolder) {
-    checkForeignOptions(context, args, firstArgument);
+    checkUsage(context, args, firstArgument);
     return subcommand(context, args);
   }
   if (extraArgument !== undefined) throw new UsageError(extraArgumentText(firstArgument, extraArgument));
   if (isUnconfiguredFolder(context, args, folder)) throw new UsageError(gettingStartedText(firstArgument));
-  checkForeignOptions(context, args, undefined);
+  checkUsage(context, args, undefined);
   return syncFolder(context, args, folder);
 };
 
 type OptionKey = keyof Arguments<'replicate'>;
 
 /**
- * Checks the options that belong to other subcommands. The parser accepts them, because the first argument may be a
- * folder.
+ * Checks the operands, and the options that belong to other subcommands. The parser leaves both unchecked, because the
+ * first argument may be a folder with a subcommand's name.
  * @throws UsageError
  */
-const checkForeignOptions = (context: Context, args: Arguments<'replicate'>, word: string | undefined): void => {
+const checkUsage = (context: Context, args: Arguments<'replicate'>, word: string | undefined): void => {
   const spec = specOf('replicate');
   const subcommand = findSubcommand(spec, word);
+  if (subcommand !== undefined) checkOperands(spec.name, subcommand, args.paths);
   const { options = [] } = subcommand ?? spec;
   const foreignNames = collectOptions(spec)
     .map(({ name }) => name)

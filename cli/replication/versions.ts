@@ -18,7 +18,7 @@ import { bytesText, formatCount, plain } from '../render/text.ts';
 import { dateMinuteText, localDate, parsePastTime, timeFormats, timeText } from '../times.ts';
 
 /** A file identified by its synced folder and its path relative to that folder. */
-export interface FileInFolder {
+interface FileInFolder {
   readonly folder: string;
   readonly path: string;
 }
@@ -66,7 +66,7 @@ const versionColumns = (allVersions: readonly VersionView[], path: string): read
 
 export const listVersions = async (context: Context, args: Arguments<'replicate'>): Promise<undefined> => {
   const { cwd, output } = context;
-  for (const pathArgument of requirePaths(args, 'versions')) {
+  for (const pathArgument of args.paths) {
     const { folder, path } = locateFile(cwd, pathArgument);
     const oldVersions = await callReplica(folder, { ask: 'versions', path }, context);
     if (output.json) for (const version of oldVersions) output.result(version, () => '');
@@ -88,19 +88,12 @@ export const listVersions = async (context: Context, args: Arguments<'replicate'
   }
 };
 
-const requirePaths = (args: Arguments<'replicate'>, subcommand: string): readonly string[] => {
-  const { paths } = args;
-  if (paths.length === 0) throw new UsageError(`replicate ${subcommand} needs a file or folder path`);
-  return paths;
-};
-
 /** After this delay, a message says that the content is still being fetched from other replicas. */
 const progressNoticeDelayMs = 5_000;
 
 export const restorePaths = async (context: Context, args: Arguments<'replicate'>): Promise<ExitCode | undefined> => {
   const { clock, cwd, output } = context;
-  const paths = requirePaths(args, 'restore');
-  const { at: timeOption } = args;
+  const { at: timeOption, paths } = args;
   if (timeOption === undefined)
     throw new UsageError(`restore needs --at and a time, such as ${timeFormats}; see: isochron replicate versions`);
   const atMs = parsePastTime(timeOption, clock.now());

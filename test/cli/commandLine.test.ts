@@ -3,7 +3,7 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, expectTypeOf, it } from 'vitest';
 import { type Arguments, toCamelCase } from '../../cli/arguments.ts';
-import { type ParsedCommand, parseCommandLine } from '../../cli/commandLine.ts';
+import { type ParsedCommand, parseCommandLine, runAndCaptureOutput } from '../../cli/commandLine.ts';
 import { parameterChanges } from '../../cli/commands/cluster/parameterChanges.ts';
 import { renderCliReference } from '../../cli/docs.ts';
 import { globalOptions } from '../../cli/manifest/globalOptions.ts';
@@ -150,6 +150,26 @@ describe('a subcommand', () => {
     }
   });
 
+  it.each(subcommands)('%s refuses a missing, surplus or empty operand', async (path, { args = [] }) => {
+    const expectRefusal = async (operands: readonly string[], message: string): Promise<void> => {
+      const environment = { env: {}, cwd: import.meta.dirname, signal: new AbortController().signal };
+      const { code, stderr } = await runAndCaptureOutput([...path.split(' '), ...operands], environment);
+      expect([code, stderr]).toEqual([2, expect.stringContaining(message)]);
+    };
+    const words = args.map(() => 'x');
+    if (!args.some(({ variadic }) => variadic))
+      await expectRefusal([...words, 'surplus'], `${path}: too many arguments, starting with 'surplus'`);
+    for (const [index, { mayBeEmpty, required }] of args.entries()) {
+      if (required) await expectRefusal(words.slice(0, index), 'missing required argument');
+      if (!mayBeEmpty) await expectRefusal(words.with(index, ''), 'expected at least one character');
+    }
+  });
+
+  it('accepts several words for a list, and an empty label', () => {
+    expect(callOf('delivery', 'check', 'a', 'b', 'c').args.operands).toEqual(['a', 'b', 'c']);
+    expect(callOf('delivery', 'name', 'a', '').args.operands).toEqual(['a', '']);
+  });
+
   it('is listed in the help of its command', () => {
     expect(textOf('membership', '--help')).toMatch(/Subcommands:\n +show +list the members\n/);
   });
@@ -238,8 +258,8 @@ describe('a repeated option', () => {
     const operands = (spec.args ?? []).filter(({ required }) => required).map(() => 'x');
     return [
       { words: [spec.name, ...operands], options: spec.options ?? [] },
-      ...(spec.subcommands ?? []).map(({ name, options = [] }) => ({
-        words: [spec.name, name, ...operands.slice(1)],
+      ...(spec.subcommands ?? []).map(({ args = [], name, options = [] }) => ({
+        words: [spec.name, name, ...args.filter(({ required }) => required).map(() => 'x')],
         options,
       })),
     ];

@@ -123,15 +123,18 @@ const requiredArguments: Readonly<Record<string, string>> = {
 
 const linesOf = (name: CommandName): readonly string[] => {
   const spec = manifest.find((command) => command.name === name);
-  const paths =
-    spec && takesOnlySubcommands(spec) ? (spec.subcommands ?? []).map((sub) => `${name} ${sub.name}`) : [name];
-  return paths.map((path) => `${path} ${requiredArguments[path] ?? ''}`.trim());
+  if (spec === undefined || !takesOnlySubcommands(spec)) return [`${name} ${requiredArguments[name] ?? ''}`.trim()];
+  return (spec.subcommands ?? []).map(({ args = [], name: subcommand }) => {
+    const path = `${name} ${subcommand}`;
+    const operands = args.filter(({ required }) => required).map(() => 'missing');
+    return `${path} ${requiredArguments[path] ?? operands.join(' ')}`.trim();
+  });
 };
 
 const namesWith = (targets: string): readonly CommandName[] =>
   manifest.map(({ name }) => name).filter((name) => scopes[name].targets === targets);
 
-const worksOffline = (line: string): boolean => /^delivery (?:key|check|print|combine)$/.test(line);
+const worksOffline = (line: string): boolean => /^delivery (?:key|check|print|combine)\b/.test(line);
 const clusterLines = namesWith('cluster')
   .flatMap(linesOf)
   .filter((line) => !worksOffline(line));

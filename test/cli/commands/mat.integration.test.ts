@@ -69,7 +69,7 @@ describe('isochron mat', () => {
     expect(await cli.call('mat', 'verify', 'AAAA')).toMatchObject({ code: 1, stdout: 'malformed\n' });
     expect((await cli.call('mat', 'grant', 'nobody')).code).toBe(2);
     expect((await cli.call('mat', 'revoke', 'nothing')).code).toBe(2);
-    expect((await cli.call('mat', 'grant')).stderr).toContain('needs a device name, MAC or pseudonym');
+    expect((await cli.call('mat', 'grant')).stderr).toContain('missing required argument <device>');
     expect((await cli.call('mat', 'grant', pseudonym, '--epoch', '999999')).code).toBe(1);
   });
 
