@@ -3,7 +3,7 @@ import type { HealthCheck } from '../../protocol/health.ts';
 import {
   differingParameters,
   pickParameters,
-  signedParameters,
+  signedValues,
   startupParameterNames,
 } from '../../protocol/membership/signedParameters.ts';
 import type { Settings } from '../../protocol/membership/types.ts';
@@ -17,7 +17,7 @@ export const checkParameters = (
   const check = { name: 'parameters', ready: true };
   if (!settings?.hasBindingParameters)
     return [{ ...check, parameters: pickParameters(parameters, startupParameterNames) }];
-  const names = differingParameters(parameters, signedParameters(config, settings), startupParameterNames);
+  const names = differingParameters(parameters, signedValues(config, settings), startupParameterNames);
   if (names.length === 0) return [];
   const fix = { advice: 'restart each of these nodes, one at a time, with systemctl or isochron restart' };
   return [{ ...check, reason: `still running with older values of the parameters ${names.join(', ')}`, fix }];

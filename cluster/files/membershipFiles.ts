@@ -16,6 +16,7 @@ import type { Logins, Member, Snapshot } from '../../protocol/membership/types.t
 import { openRouteSecret } from '../../protocol/tokens/groupKey.ts';
 import { FileError } from '../errors.ts';
 import { type ClusterFiles, clusterPaths, readNkey } from './clusterFiles.ts';
+import { prepareFollowedParameters } from './followParameters.ts';
 import { nodePaths } from './nodeFiles.ts';
 import { readText, readTextIfExists, type TextReader } from './read.ts';
 import { prepareCertificateUpdates } from './servers/certificateFiles.ts';
@@ -127,7 +128,7 @@ const prepareServerFileUpdates = (
 
 /**
  * Prepares `membership.json` for the cluster and for each node directory in it, and the resulting updates of the
- * certificates and `server.json`.
+ * parameters, the certificates and `server.json`.
  * @param pendingFiles pending files that are written first and may create a node directory
  */
 export const prepareMembershipFiles = (
@@ -145,6 +146,7 @@ export const prepareMembershipFiles = (
   const files = [paths.membership, ...nodes.map(({ name }) => nodePaths(paths.node(name)).membership)];
   return [
     ...files.map((file) => ({ ...readableFile(file, content), isShared: true })),
+    ...prepareFollowedParameters(dir, snapshot.settings, pendingFiles),
     ...prepareCertificateUpdates(dir, nodes, snapshot.settings, pendingFiles),
     ...prepareServerFileUpdates(dir, snapshot, pendingFiles, routeSecret),
   ];

@@ -10,6 +10,7 @@ import type { IsochronError } from '../../protocol/errors.ts';
 import { type Nkey, nkeyOf } from '../../protocol/identity/identity.ts';
 import { issueAdminProof } from '../../protocol/material.ts';
 import { type Envelope, envelopeSchema } from '../../protocol/membership/envelope.ts';
+import { nextParameterSettings } from '../../protocol/membership/nextParameters.ts';
 import { isCaExposed, plannedFields } from '../../protocol/membership/plan.ts';
 import { nextRebuild } from '../../protocol/membership/rebuild.ts';
 import {
@@ -19,9 +20,8 @@ import {
   isAdminBundle,
   signSnapshot,
 } from '../../protocol/membership/sign.ts';
-import { parameterSettingsOf } from '../../protocol/membership/signedParameters.ts';
 import { isSuccessor, nextSnapshot, withRevokedGroupKey } from '../../protocol/membership/successor.ts';
-import { type Logins, type Settings, type SnapshotFields, snapshotSchema } from '../../protocol/membership/types.ts';
+import { type Logins, type Snapshot, type SnapshotFields, snapshotSchema } from '../../protocol/membership/types.ts';
 import { verifySuccessor } from '../../protocol/membership/verify.ts';
 import { decodeNkeySeed, nkeySigner } from '../../protocol/nkeys.ts';
 import { groupKeyOverlapEpochs, validatorsOf } from '../../protocol/tokens/groupKey.ts';
@@ -85,7 +85,9 @@ interface SigningRequest extends CertificateOptions {
   readonly isHandOver?: boolean;
   /** Makes a hand-over supersede even the memberships that this directory has never seen. */
   readonly isRebuild?: boolean;
-  /** Both values sign the parameters in `isochron.json`. `bind` also makes the nodes of an upgraded cluster use them. */
+  /** The membership that the cluster directory had when `files` was read. */
+  readonly stored?: Snapshot;
+  /** What to do with the parameters in `isochron.json`. By default, they are ignored. */
   readonly parameters?: 'update' | 'bind';
   /** Keys that replace the current operator and viewer keys, which are revoked. */
   readonly people?: LoginKeys;
@@ -120,7 +122,14 @@ export const signNextMembership = (request: SigningRequest, change: Partial<Snap
   const newProof = renewAdminProof(request, fields);
   const proof = newProof ?? admin.proof ?? extractAdminProof(paths.membership, currentMembership.envelope);
   const certificates = planCertificates(request, fields);
-  const settings = { ...nextParameterSettings(request), ...certificates.settings };
+  const parameterSettings = nextParameterSettings({
+    file: files.config,
+    current: currentMembership.snapshot.settings,
+    action: request.parameters,
+    stored: request.stored,
+    restored: request.membersFrom,
+  });
+  const settings = { ...parameterSettings, ...certificates.settings };
   const envelope = signSnapshot({ ...fields, settings }, proof, nkeySigner(admin.seed));
   const expectations = { systemKey: files.config.systemKey, clusterId: files.config.cluster };
   const snapshot = checkNextMembership(paths, admin.file, () =>
@@ -160,15 +169,6 @@ const assertFreeAddresses = ({ currentMembership, files, servers = [] }: Signing
   const next = [...servers, ...current.filter(({ name }) => !servers.some((server) => server.name === name))];
   for (const server of servers)
     if (!current.some(({ name, url }) => name === server.name && url === server.url)) assertOwnAddress(server, next);
-};
-
-/** Other changes keep binding parameters, because an outdated copy of the cluster directory would revert them. */
-const nextParameterSettings = ({ currentMembership, files, parameters: action }: SigningRequest): Settings => {
-  const { settings } = currentMembership.snapshot;
-  const hasBindingParameters = action === 'bind' || settings?.hasBindingParameters;
-  if (action !== undefined || !settings?.hasBindingParameters)
-    return { ...parameterSettingsOf(files.config), hasBindingParameters };
-  return { preset: settings.preset, parameters: settings.parameters, hasBindingParameters };
 };
 
 const planCertificates = (request: SigningRequest, next: SnapshotFields) => {

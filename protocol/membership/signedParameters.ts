@@ -4,13 +4,20 @@
  * Up to 0.10, nodes read only their files, so the parameters in a membership of that time may be stale. They count only
  * once `isochron upgrade` has compared them with the nodes' values, and has marked them as binding.
  */
-import { type Parameters, type Preset, parametersSchema, parseParameters } from '../parameters.ts';
+import {
+  applyOverrides,
+  ParameterError,
+  type Parameters,
+  type Preset,
+  parametersSchema,
+  parseParameters,
+} from '../parameters.ts';
 import type { Settings } from './types.ts';
 
 export type ParameterName = keyof Parameters;
 
 /** The part of an `isochron.json` that determines the parameters. */
-interface ParameterSource {
+export interface ParameterSource {
   readonly preset: Preset;
   readonly parameters: Readonly<Record<string, unknown>>;
 }
@@ -29,23 +36,46 @@ export const startupParameterNames = sharedParameterNames.filter((name) => name 
 export const pickParameters = (values: Readonly<Record<string, unknown>>, names: readonly string[]) =>
   Object.fromEntries(Object.entries(values).filter(([name]) => names.includes(name)));
 
-/** Returns the signed values of the shared parameters, with the file's values for the others. */
-export const signedParameters = (file: ParameterSource, settings: Settings | undefined): Parameters =>
-  parseParameters((['lab', 'field'] as const).find((preset) => preset === settings?.preset) ?? file.preset, {
+/** Combines the signed preset and shared parameters with the file's other parameters. */
+export const signedSource = (file: ParameterSource, settings: Settings | undefined): ParameterSource => ({
+  preset: (['lab', 'field'] as const).find((preset) => preset === settings?.preset) ?? file.preset,
+  parameters: {
     ...pickParameters(settings?.parameters ?? file.parameters, sharedParameterNames),
     ...pickParameters(file.parameters, machineParameterNames),
-  });
+  },
+});
+
+/** Returns the signed values without validating them, so that invalid ones can be shown and replaced. */
+export const signedValues = (file: ParameterSource, settings: Settings | undefined): Parameters => {
+  const { preset, parameters } = signedSource(file, settings);
+  return applyOverrides(preset, parameters);
+};
+
+/** Checks whether the parameters are valid in a cluster with this epoch duration. */
+export const canStartWith = ({ preset, parameters }: ParameterSource, epochDurationMs: number): boolean => {
+  try {
+    return parseParameters(preset, parameters).epochDurationMs === epochDurationMs;
+  } catch (error) {
+    if (error instanceof ParameterError) return false;
+    throw error;
+  }
+};
 
 /** Returns the parameters with which a node starts. */
-export const startupParameters = (file: ParameterSource, settings: Settings | undefined): Parameters =>
-  signedParameters(file, settings?.hasBindingParameters ? settings : undefined);
+export const startupParameters = (file: ParameterSource, settings: Settings | undefined): Parameters => {
+  const { preset, parameters } = signedSource(file, settings?.hasBindingParameters ? settings : undefined);
+  return parseParameters(preset, parameters);
+};
 
-/** Compares two results of `parseParameters`, whose nested fields always have the same order. */
+/** Sorts the fields of a nested parameter, whose order in a file means nothing. */
+const canonicalText = (value: unknown): string | undefined =>
+  JSON.stringify(value, value instanceof Object ? Object.keys(value).sort() : undefined);
+
 export const differingParameters = (
   a: Readonly<Record<string, unknown>>,
   b: Readonly<Record<string, unknown>>,
-  names = sharedParameterNames,
-): readonly ParameterName[] => names.filter((name) => JSON.stringify(a[name]) !== JSON.stringify(b[name]));
+  names: readonly ParameterName[] = sharedParameterNames,
+): readonly ParameterName[] => names.filter((name) => canonicalText(a[name]) !== canonicalText(b[name]));
 
 /** Returns the settings that sign a file's parameters. Release 0.10 reads a missing `onlySealedSecrets` as off. */
 export const parameterSettingsOf = ({ preset, parameters }: ParameterSource) => ({

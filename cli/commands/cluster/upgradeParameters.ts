@@ -1,7 +1,8 @@
 /** The step of `isochron upgrade` that replaces the parameters in the nodes' files with one signed set. */
 import { existsSync } from 'node:fs';
+import { isDeepStrictEqual } from 'node:util';
 import { askVerb } from '../../../bus/askVerb.ts';
-import { type ClusterFiles, clusterPaths, effectiveParameters } from '../../../cluster/files/clusterFiles.ts';
+import { clusterPaths, effectiveParameters } from '../../../cluster/files/clusterFiles.ts';
 import { nodeConfigSchema } from '../../../cluster/files/configSchema.ts';
 import type { SignedMembership } from '../../../cluster/files/nextMembership.ts';
 import { nodePaths } from '../../../cluster/files/nodeFiles.ts';
@@ -11,12 +12,13 @@ import type { Membership } from '../../../cluster/membership/members.ts';
 import { runsFromDirectory } from '../../../cluster/membership/undelivered.ts';
 import { formatNameList } from '../../../cluster/status/view.ts';
 import { ignoreIsochronError } from '../../../protocol/errors.ts';
+import { mergeParameters } from '../../../protocol/membership/nextParameters.ts';
 import {
   differingParameters,
-  signedParameters,
+  signedValues,
   startupParameterNames,
 } from '../../../protocol/membership/signedParameters.ts';
-import { type Snapshot, validatorNamesOf } from '../../../protocol/membership/types.ts';
+import { validatorNamesOf } from '../../../protocol/membership/types.ts';
 import { applyOverrides } from '../../../protocol/parameters.ts';
 import type { Context } from '../../context.ts';
 import { loadAdministrator, signChange } from '../membership/signing.ts';
@@ -53,16 +55,17 @@ const collectValues = async ({ connection, currentMembership: { snapshot }, file
  * running with it. Otherwise, the cluster directory decides.
  */
 const reconcile = (
-  files: ClusterFiles,
-  { settings }: Snapshot,
+  { currentMembership, files, stored }: Membership,
   [first = {}, ...others]: readonly Values[],
   isUnsealed: boolean,
 ) => {
   const file = clusterPaths(files.dir).config;
   const disputedNames = others.flatMap((values) => differingParameters(first, values));
-  let { config, parameters } = files;
+  const { settings } = currentMembership.snapshot;
+  let config = mergeParameters(files.config, stored.settings, settings);
+  let parameters = applyOverrides(config.preset, config.parameters);
   if (isUnsealed) config = { ...config, parameters: { ...config.parameters, onlySealedSecrets: false } };
-  for (const name of differingParameters(first, signedParameters(config, settings), startupParameterNames)) {
+  for (const name of differingParameters(first, signedValues(config, settings), startupParameterNames)) {
     // A computed value, such as `matTtlMs`, may already have followed an earlier one.
     if (disputedNames.includes(name) || differingParameters(first, parameters, [name]).length === 0) continue;
     config = { ...config, parameters: { ...config.parameters, [name]: first[name] } };
@@ -106,14 +109,14 @@ export const planParameters = async (context: Context, membership: Membership): 
     };
   const isUnsealed = await mustStayUnsealed(context, membership);
   const validatorValues = validators.map((name) => valuesByNode.get(name) ?? {});
-  const files = reconcile(membership.files, snapshot, validatorValues, isUnsealed);
+  const files = reconcile(membership, validatorValues, isUnsealed);
   const lines = [
     title,
     ...(isUnsealed ? ['  onlySealedSecrets stays off, because some holder keys have no stored signature'] : []),
     ...describeReplaced(
       files.parameters,
       new Map([
-        ['the membership', signedParameters(files.config, snapshot.settings)],
+        ['the membership', signedValues(files.config, snapshot.settings)],
         [paths.config, membership.files.parameters],
         ...valuesByNode,
       ]),
@@ -124,7 +127,7 @@ export const planParameters = async (context: Context, membership: Membership): 
   const sign = (): SignedMembership => {
     const admin = loadAdministrator(context, {}, membership);
     const signed = signChange(context, { ...membership, files }, admin, {}, { parameters: 'bind' });
-    if (files.config === membership.files.config) return signed;
+    if (isDeepStrictEqual(files.config, membership.files.config)) return signed;
     // Otherwise the next `membership renew` would revert the validators' values.
     return { ...signed, drafts: [...signed.drafts, readableFile(paths.config, jsonText(files.config))] };
   };

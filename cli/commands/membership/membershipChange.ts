@@ -137,17 +137,23 @@ const pushSignedMembership = async (context: Context, args: Arguments<'membershi
 };
 
 /**
- * Signs the same members again with the same validity period, and with the parameters in `isochron.json`. If the system
- * key is available, the administrator authorisation is also renewed for a year.
+ * Signs the same members again with the same validity period, and with the parameters that were edited in
+ * `isochron.json`. If the system key is available, the administrator authorisation is also renewed for a year.
  * @throws FileError or UsageError if neither the expiry date nor a parameter would change
  */
 const renew = async (context: Context, args: Arguments<'membership'>): Promise<ExitCode> => {
   const membership = await openMembership(context);
   const admin = loadAdministrator(context, args, membership);
-  const nextMembership = signChange(context, membership, admin, {}, { parameters: 'update' });
+  const nextMembership = signChange(
+    context,
+    membership,
+    admin,
+    {},
+    { parameters: 'update', stored: membership.stored },
+  );
   const { files, currentMembership } = membership;
   if (parameterLines(files, currentMembership.snapshot, nextMembership.snapshot).length > 0) {
-    const notes = ['Nodes apply new parameters when they restart. isochron status names those that have yet to.'];
+    const notes = ['The nodes apply the new parameters by themselves. isochron status names those that have yet to.'];
     return confirmAndApplyMembership(context, membership, { ...nextMembership, notes });
   }
   const expiresAtNs = effectiveExpiryNs(currentMembership.snapshot);

@@ -117,7 +117,7 @@ const warnAboutLaterChanges = ({ output }: Context, { files, stored }: Membershi
   const { parameters } = stored.settings ?? files.config;
   if (!stored.settings?.hasBindingParameters && !isDeepStrictEqual(parameters, files.config.parameters))
     output.warn(
-      `the parameters in ${clusterPaths(files.dir).config} replace those of the membership, which are ${JSON.stringify(parameters)}`,
+      `the new validators use the parameters in ${clusterPaths(files.dir).config} instead of those of the membership, which are ${JSON.stringify(parameters)}`,
     );
 };
 
@@ -150,13 +150,15 @@ export const recoverySteps = (context: Context, files: ClusterFiles, snapshot: S
 export const rebuildCluster = async (baseContext: Context, args: Arguments<'rebuild'>): Promise<ExitCode> => {
   const context = await withRecoveredSystemKey(baseContext, args);
   const clusterFiles = readClusterFiles(findCluster(context).dir);
-  const files = { ...clusterFiles, system: loadSystemKey({ ...clusterFiles, system: context.system }) };
-  const copies = args.membership.flatMap((path) => readSurvivingMemberships(files, resolve(context.cwd, path)));
-  const snapshots = [readClusterMembership(files), ...copies].map(({ snapshot }) => snapshot);
+  const system = loadSystemKey({ ...clusterFiles, system: context.system });
+  const copies = args.membership.flatMap((path) => readSurvivingMemberships(clusterFiles, resolve(context.cwd, path)));
+  const snapshots = [readClusterMembership(clusterFiles), ...copies].map(({ snapshot }) => snapshot);
   // The newest copy is saved first, so that the search for a surviving validator uses its addresses and certificates.
   for (const copy of copies)
-    if (saveNewestMembership({ files, currentMembership: copy }))
+    if (saveNewestMembership({ files: clusterFiles, currentMembership: copy }))
       context.output.message(`Updated the directory to membership version ${copy.snapshot.seq}.`);
+  // The parameters in `isochron.json` have followed the saved membership.
+  const files = { ...readClusterFiles(clusterFiles.dir), system };
   const currentMembership = readClusterMembership(files);
   const { snapshot } = currentMembership;
   // The change is sent to no node, because any that is still running may be in the wrong hands.

@@ -15,7 +15,7 @@ import { formatNameList, problemSentences } from '../../../cluster/status/view.t
 import { equalBytes } from '../../../protocol/crypto.ts';
 import { toServerUrls } from '../../../protocol/membership/multiaddr.ts';
 import type { ChangePlan } from '../../../protocol/membership/plan.ts';
-import { differingParameters, signedParameters } from '../../../protocol/membership/signedParameters.ts';
+import { differingParameters, signedValues } from '../../../protocol/membership/signedParameters.ts';
 import { diffMemberships, type MembershipDiff } from '../../../protocol/membership/successor.ts';
 import type { Snapshot } from '../../../protocol/membership/types.ts';
 import { confirm } from '../../confirm.ts';
@@ -60,8 +60,8 @@ const formatDifference = ({
 ];
 
 export const parameterLines = ({ config }: ClusterFiles, before: Snapshot, after: Snapshot): readonly string[] => {
-  const previous = signedParameters(config, before.settings);
-  const next = signedParameters(config, after.settings);
+  const previous = signedValues(config, before.settings);
+  const next = signedValues(config, after.settings);
   return differingParameters(previous, next).map(
     (name) => `  ~ ${name}: ${JSON.stringify(next[name])} instead of ${JSON.stringify(previous[name])}`,
   );

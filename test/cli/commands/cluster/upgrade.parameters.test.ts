@@ -46,8 +46,8 @@ const createCluster = async ({
       Promise.all(nodeDirs.map(async (folder) => (await readNodeFiles(join(dir, folder))).parameters.matRegion)),
     edit: (folder: string, parameters: object) =>
       writeFileSync(join(dir, folder, 'isochron.json'), JSON.stringify({ ...JSON.parse(read(folder)), parameters })),
-    run: async (line: string) => {
-      const { code, stderr, stdout } = await cli.call(...line.split(' '), '--dir', dir, '--yes');
+    run: async (line: string, target = dir) => {
+      const { code, stderr, stdout } = await cli.call(...line.split(' '), '--dir', target, '--yes');
       return { code, text: stdout + stderr };
     },
   };
@@ -145,4 +145,53 @@ test('upgrade offers a majority, unless an administrator has asked this version 
   expect((await run('upgrade --check')).text).toMatch(/threshold is 1 of 3.*mat redeal --threshold 2/);
   expect((await run('mat redeal --threshold 1')).code).toBe(0);
   expect((await run('upgrade --check')).text).not.toContain('threshold');
+});
+
+test('renew refuses an edit until upgrade has made the parameters binding, and other changes ignore it', async () => {
+  const { edit, run, settings } = await createCluster({ isOld: true });
+  const before = settings()?.parameters;
+  edit('.', { matRegion: 'north' });
+  const { code, text } = await run('membership renew');
+  expect([code === 0, text]).toEqual([false, expect.stringMatching(/matRegion.*isochron upgrade/)]);
+  expect((await run('membership add pump-1 --role device')).code).toBe(0);
+  expect(settings()?.parameters).toEqual(before);
+});
+
+test('a directory that adopts a membership keeps its edits, and its other values follow', async () => {
+  const { dir, edit, read, run, settings } = await createCluster();
+  const other = `${dir}-other`;
+  cpSync(dir, other, { recursive: true });
+  edit('.', { gossipFanout: 2, storeFileMb: 99 });
+  for (const parameters of [{ onlyMeasuredKeys: true, epochTolerance: 3 }, { onlyMeasuredKeys: true }]) {
+    edit('../lab-other', parameters);
+    await run('membership renew', other);
+    expect((await run(`membership push ${other}/membership.json`)).code).toBe(0);
+    expect(JSON.parse(read('.')).parameters).toEqual({ ...parameters, gossipFanout: 2, storeFileMb: 99 });
+  }
+  expect((await run('membership renew')).text.match(/~ \w+/g)).toEqual(['~ gossipFanout']);
+  expect(settings()?.parameters).toMatchObject({ onlyMeasuredKeys: true, gossipFanout: 2 });
+});
+
+test('an edit that contradicts an adopted membership is discarded, so that the directory stays usable', async () => {
+  const { dir, edit, run } = await createCluster();
+  const other = `${dir}-other`;
+  cpSync(dir, other, { recursive: true });
+  edit('.', { beaconTimeoutMs: 1_500 });
+  edit('../lab-other', { beaconIntervalMs: 2_000 });
+  await run('membership renew', other);
+  await run(`membership push ${other}/membership.json`);
+  expect(readClusterFiles(dir).parameters).toMatchObject({ beaconIntervalMs: 2_000, beaconTimeoutMs: 3_000 });
+});
+
+test.each([false, true])('hand-over FILE returns to its parameters (from 0.10: %s)', async (isOld) => {
+  const { dir, edit, run, settings } = await createCluster({ isOld });
+  const file = `${dir}-before.json`;
+  cpSync(join(dir, 'membership.json'), file);
+  await run('upgrade');
+  edit('.', { onlySealedSecrets: false, epochTolerance: 10 });
+  await run('membership renew');
+  expect((await run(`membership hand-over ${file}`)).text).toContain('~ epochTolerance: 1 instead of 10');
+  expect(settings()?.hasBindingParameters).toBe(true);
+  await run('membership renew');
+  expect(settings()?.parameters).toEqual({ onlySealedSecrets: true });
 });
