@@ -2,9 +2,11 @@
  * Finds where the actors of a cluster's application are stored, and how to log in there. Keyed actors and singletons on
  * validators share the cluster's JetStream account. All other durable actors are in the store of their own node.
  */
+
 import { existsSync } from 'node:fs';
 import { BusDeniedError } from '../bus/errors.ts';
 import { splitServerUrls } from '../bus/nats/servers.ts';
+import { validatorNamesOf } from '../protocol/membership/types.ts';
 import { readLocalStates } from '../storage/embedded/storedItems.ts';
 import { JetStreamBroker } from '../storage/jetstream/broker.ts';
 import { connectJetStream, type StreamOptions } from '../storage/jetstream/connection.ts';
@@ -23,6 +25,7 @@ import {
 import { type NodeConfigJson, nodeConfigSchema } from './files/configSchema.ts';
 import { nodePaths } from './files/nodeFiles.ts';
 import { readValidatedJson } from './files/read.ts';
+import { findNodeSeed } from './files/sealedKeys.ts';
 import { withOwnServerFirst } from './files/servers/addresses.ts';
 import { readCurrentServers } from './files/servers/currentServers.ts';
 import { configuredServerNames, hostStoreKey, readServerFile } from './files/servers/serverFile.ts';
@@ -83,15 +86,14 @@ export const clusterStoreLogin = async (
   const servers = url ?? [...new Set([...splitServerUrls(firstUrl), ...fallbackUrls])].join();
   const hostKey = clusterPaths(dir).key('host');
   const hostSeeds = existsSync(hostKey) ? [hostStoreKey(readNkey(hostKey).seed).seed] : [];
-  const validatorSeeds = listNodeDirs(dir)
-    .filter((node) => node.role === 'validator' && existsSync(nodePaths(node.dir).memberKey))
-    .map((node) => readNkey(nodePaths(node.dir).memberKey).seed);
+  const validators = validatorNamesOf(readClusterMembership(files).snapshot);
+  const validatorSeeds = validators.flatMap((name) => findNodeSeed(files, name, 'memberKey') ?? []);
   const mayKnowHost = record !== undefined || nats.servers === undefined;
   const seeds = mayKnowHost ? [...hostSeeds, ...validatorSeeds] : [...validatorSeeds, ...hostSeeds];
   const shared = { servers, ...tlsOption(dir, nats.tls), cluster, replicas: clusterReplicaCount(files) };
   for (const seed of seeds) if (await isAccepted({ ...shared, seed })) return { ...shared, seed };
   throw new UsageError(
-    `${dir} has no key for the cluster's stored actors; run this command on a validator's machine, with that node's directory`,
+    `${dir} has no key for the cluster's stored actors; run this command on a validator's machine, with that node's directory, or put keys/system.nk back`,
   );
 };
 

@@ -1,5 +1,7 @@
 /** Checks a cluster directory: the files that `up` and `node` read, their permissions, the membership and the ports. */
+
 import { existsSync, readdirSync } from 'node:fs';
+import { join } from 'node:path';
 import { deliverySchema, deliveryTablesName } from '../../actors/delivery/storage/schema.ts';
 import { debianServerHint } from '../../bus/errors.ts';
 import { isLoopback } from '../../bus/nats/servers.ts';
@@ -36,7 +38,7 @@ import { openTables } from '../../storage/sqlite/tables.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { nodeCommandFormatter } from '../healthReport.ts';
 import { type CheckResult, fail, ok, warn } from './checkResult.ts';
-import { deployedKeysCheck } from './deployedKeys.ts';
+import { deployedKeysChecks } from './deployedKeys.ts';
 
 /** Minimum free space for a node's store and logs. */
 const freeBytesMin = 256 * 1_048_576;
@@ -70,7 +72,7 @@ export const directoryChecks = async (
     ...formerValidatorChecks(files),
     ...clusterThresholdCheck(files),
     clusterSecretsCheck(files, locallyRunningNodes(files)),
-    ...(snapshot === undefined ? [] : deployedKeysCheck(files, snapshot, reachableUrl !== undefined)),
+    ...(snapshot === undefined ? [] : deployedKeysChecks(files, snapshot, reachableUrl !== undefined)),
     diskCheck(dir),
     ...(reachableUrl !== undefined && isClusterServer(files, reachableUrl) ? [] : await portChecks(files)),
   ];
@@ -249,8 +251,11 @@ const thresholdCheck = (
 /** @param files the cluster's files, so that the node is checked with the configuration that `up` gives it */
 const nodeCheck = async (name: string, dir: string, files: ClusterFiles | undefined): Promise<CheckResult> => {
   const { kexKey, memberKey } = nodePaths(dir);
+  const lacksKeys = !existsSync(memberKey) && !existsSync(kexKey);
+  if (lacksKeys && files !== undefined && existsSync(join(clusterPaths(files.dir).sealedKeys, name)))
+    return ok(name, 'its keys are sealed for the system key');
   // Missing keys are only a warning, because a backup for recovery-key custodians (deputies) omits node keys.
-  if (!existsSync(memberKey) && !existsSync(kexKey))
+  if (lacksKeys)
     return warn(
       name,
       'its keys are stored only on its own machine; if they are lost, isochron replace generates new ones',

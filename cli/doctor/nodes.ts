@@ -2,6 +2,7 @@
 
 import type { ClusterObserver } from '../../cluster/connect.ts';
 import { commandFor } from '../../cluster/findCluster.ts';
+import { findExposedKeys } from '../../cluster/membership/exposedKeys.ts';
 import { findUndeliveredMembership } from '../../cluster/membership/undelivered.ts';
 import { fixText, healthReportOf } from '../../cluster/status/health.ts';
 import { copiesText, failuresText, unknownTolerance } from '../../cluster/status/tolerance.ts';
@@ -40,8 +41,9 @@ export const clusterHealthChecks = async (
       gatherer.gather({ trees: true, partitions: true, summarizesDevices: true }),
       findUndeliveredMembership(connection),
     ]);
+    const exposedKeys = findExposedKeys(connection.dir);
     const hostPid = connection.record?.pid;
-    return { view: clusterView, ...healthReportOf({ ...clusterView, hostPid, undeliveredMembership }) };
+    return { view: clusterView, ...healthReportOf({ ...clusterView, hostPid, undeliveredMembership, exposedKeys }) };
   });
   return [
     ...componentChecks(report, (words) => commandFor(context, connection.dir, words)),

@@ -2,7 +2,7 @@
 
 import { dnsServerOption, presetOption } from './cluster.ts';
 import { randomRunsDefault } from './defaults.ts';
-import { monitorOption } from './shared.ts';
+import { deputyOption, monitorOption } from './shared.ts';
 import type { CommandSpec } from './spec.ts';
 import { choice, commaList, duration, integerInRange, text } from './values.ts';
 
@@ -61,6 +61,14 @@ export const toolCommands = [
     summary: 'list key files and their public keys',
     description:
       'Lists every key file in a cluster directory with its public key and file mode. It never prints private keys. Exits 1 if other users can read a key file.',
+    options: [
+      {
+        name: 'unseal',
+        summary: "first decrypt this validator's sealed keys into its directory in nodes/, which needs the system key",
+        value: text('name'),
+      },
+      deputyOption,
+    ],
     examples: { 'isochron keys --dir lab': 'list the keys in lab/' },
   },
   {

@@ -1,7 +1,7 @@
 /**
  * Backs up a cluster directory to one file and restores it. A backup holds the keys, membership, configuration,
  * certificates and any other user files. Stores, logs and sockets are excluded, because nodes resync their data from
- * each other.
+ * each other. Deployed validators' keys are included only in their sealed form.
  *
  * The format, added after 0.1, is gzipped JSON: `{format: "isochron-backup", version: 1, cluster, dir, madeAt, seq,
  * files}`. Each file is `{path, mode, content}` with base64 content, or `{path, mode, same}` with the path of an
@@ -33,6 +33,7 @@ import {
   readClusterMembership,
   resolveRealDir,
 } from './clusterFiles.ts';
+import { sealPlainKeys } from './plainKeys.ts';
 import { readBytes, withFileErrors } from './read.ts';
 import {
   jsonText,
@@ -92,7 +93,7 @@ interface CollectedFiles {
   readonly leftOut: readonly string[];
 }
 
-const collectFiles = (dir: string, isIncluded: (file: string) => boolean = () => true): CollectedFiles => {
+const collectFiles = (dir: string, isIncluded: (file: string) => boolean): CollectedFiles => {
   const files: Backup['files'] = [];
   const skippedFiles: string[] = [];
   const firstPathByHash = new Map<string, string>();
@@ -122,8 +123,9 @@ const toDeduplicatedEntry = (file: string, mode: number, bytes: Uint8Array, firs
 
 // ── Backups for custodians ──
 
-/** Public files that describe the cluster's members and addresses. */
-const publicFilePattern = /^(isochron\.json|membership\.json|ca\.pem|dns\.txt|\.gitignore)$/;
+/** Public files that describe the cluster's members and addresses, and keys that are already sealed. */
+const publicFilePattern =
+  /^(isochron\.json|membership\.json|ca\.pem|dns\.txt|\.gitignore|exposed-keys\.txt|keys\/sealed\/.+)$/;
 /**
  * Matches the files that a custodian backup encrypts: those needed to connect to the servers, add servers and change
  * the membership. Node keys are excluded, because `isochron replace` generates new ones.
@@ -133,8 +135,12 @@ const sealedFilePattern =
 
 const sealContext = { info: utf8('isochron/deputies/v1') };
 
-const collectCustodianFiles = ({ config, dir }: ClusterFiles, random: Random) => {
-  const { files } = collectFiles(dir, (file) => sealedFilePattern.test(file));
+const collectCustodianFiles = (
+  { config, dir }: ClusterFiles,
+  isIncluded: (file: string) => boolean,
+  random: Random,
+) => {
+  const { files } = collectFiles(dir, (file) => sealedFilePattern.test(file) && isIncluded(file));
   const plaintext = gzipSync(utf8(JSON.stringify({ dir, files })));
   const sealed = encryptToSigningKey(decodeNkeyPublic(config.systemKey), plaintext, sealContext, (length) =>
     random.bytes(length),
@@ -221,9 +227,11 @@ export const writeBackup = (cluster: ClusterFiles, options: BackupOptions, rando
   const { dir, config } = cluster;
   const { file, isForDeputies: isForCustodians, nowMs, passphrase } = options;
   assertSafeToOverwrite(file);
+  const plainKeyFiles = new Set(sealPlainKeys(cluster, random).map((key) => key.file));
+  const isIncluded = (path: string): boolean => !plainKeyFiles.has(join(dir, path));
   const { leftOut: skippedFiles, ...content } = isForCustodians
-    ? collectCustodianFiles(cluster, random)
-    : collectFiles(dir);
+    ? collectCustodianFiles(cluster, isIncluded, random)
+    : collectFiles(dir, isIncluded);
   const { seq } = readClusterMembership(cluster).snapshot;
   const createdAt = new Date(nowMs).toISOString();
   const backup: Backup = { format, version: 1, cluster: config.cluster, dir, madeAt: createdAt, seq, ...content };
@@ -241,7 +249,7 @@ const encryptBackup = (passphrase: string, compressedBytes: Uint8Array, random: 
 };
 
 /** @throws FileError */
-const assertSafeToOverwrite = (file: string): void => {
+export const assertSafeToOverwrite = (file: string): void => {
   resolveRealDir(dirname(file));
   const stats = statSync(file, { throwIfNoEntry: false });
   if (stats === undefined) return;

@@ -29,6 +29,9 @@ export const clusterPaths = (dir: string) => ({
   formerOperator: join(dir, 'keys', 'operator.before.nk'),
   /** The encrypted keys of a restored backup, until enough recovery-key custodians decrypt them (`deputies.ts`). */
   sealed: join(dir, 'keys', 'for-deputies.sealed'),
+  /** The validators' keys, encrypted for the system key (`sealedKeys.ts`). */
+  sealedKeys: join(dir, 'keys', 'sealed'),
+  exposedKeys: join(dir, 'exposed-keys.txt'),
   membership: join(dir, 'membership.json'),
   natsConf: join(dir, 'nats.conf'),
   nodes: join(dir, 'nodes'),

@@ -1,12 +1,12 @@
 /** Lists the key files of a directory with their public keys and permissions, never their secrets. */
-import { existsSync, readdirSync, statSync } from 'node:fs';
+import { existsSync, statSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { toHex } from '../../protocol/bytes.ts';
 import { parseGroupShare } from '../../protocol/tokens/groupKey.ts';
 import { messageOf } from '../errors.ts';
 import { clusterPaths, readKexKey, readNkey } from './clusterFiles.ts';
 import { nodePaths } from './nodeFiles.ts';
-import { readBytes } from './read.ts';
+import { listDirectory, readBytes } from './read.ts';
 import { serverFilePath } from './servers/serverFile.ts';
 
 export interface KeyFile {
@@ -39,8 +39,6 @@ export const listKeyFiles = async (dir: string): Promise<readonly KeyFile[]> => 
 
 /** The absolute path at which a key file may exist. */
 type KeyFileCandidate = Pick<KeyFile, 'file' | 'kind'>;
-
-const listDirectory = (dir: string): readonly string[] => (existsSync(dir) ? readdirSync(dir).sort() : []);
 
 const clusterKeyFiles = (dir: string): readonly KeyFileCandidate[] => {
   const { authorityKey, keys } = clusterPaths(dir);

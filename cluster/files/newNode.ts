@@ -6,9 +6,10 @@
  * have forgotten election terms that it claimed, and JetStream does not readmit a server that has lost its log. A rank
  * is a validator's unique number, which is encoded in its terms.
  */
+
 import { existsSync, readdirSync, rmSync } from 'node:fs';
-import { join } from 'node:path';
-import { fromHex, toHex } from '../../protocol/bytes.ts';
+import { basename, join } from 'node:path';
+import { fromHex, fromUtf8, toHex } from '../../protocol/bytes.ts';
 import { generateKexKey, generateMac, generateNkey, type RandomBytes } from '../../protocol/identity/identity.ts';
 import { generateLocalMac, generateNodeMaterial, type NodeMaterial } from '../../protocol/material.ts';
 import { encodeJoinRequest } from '../../protocol/membership/joinRequest.ts';
@@ -21,8 +22,9 @@ import { FileError, TargetNotEmptyError } from '../errors.ts';
 import { fingerprintsFile, joinRequestFile } from '../membership/joining.ts';
 import { type ClusterFiles, clusterPaths } from './clusterFiles.ts';
 import { type ClusterConfigJson, type NodeConfigJson, nodeConfigSchema } from './configSchema.ts';
-import { nodePaths, tlsFiles } from './nodeFiles.ts';
-import { readText, readValidatedJson } from './read.ts';
+import { isFormerKeyName, listFormerKeyFiles, nodePaths, tlsFiles } from './nodeFiles.ts';
+import { readText, readTextIfExists, readValidatedJson } from './read.ts';
+import { openSealedKeys } from './sealedKeys.ts';
 import { withOwnServerFirst } from './servers/addresses.ts';
 import type { NewServer } from './servers/newServer.ts';
 import { jsonText, makeDirectory, type PendingFile, readableFile, secretFile, writeFilesAtomic } from './write.ts';
@@ -74,16 +76,25 @@ export const prepareKeyFiles = (
 
 /**
  * Backs up a validator's old `kex.key`, which it needs to read its stored secret shares until they are re-encrypted.
+ * If the system key is available, that includes its sealed keys.
  */
 export const preparePreviousKeyFiles = (
-  { dir }: ClusterFiles,
-  { kex, name, role }: NodeMaterial,
+  files: ClusterFiles,
+  { kex, name, role }: Pick<NodeMaterial, 'name' | 'role'> & { readonly kex: { readonly secret: string } },
   nowMs: number,
 ): readonly PendingFile[] => {
-  const { backups, kexKey } = nodePaths(clusterPaths(dir).node(name));
-  if (role !== 'validator' || !existsSync(kexKey) || readText(kexKey).trim() === kex.secret) return [];
+  if (role !== 'validator') return [];
+  const dir = clusterPaths(files.dir).node(name);
+  const { backups, kexKey } = nodePaths(dir);
+  const sealedKeys = openSealedKeys(files, name, (file) => file === basename(kexKey) || isFormerKeyName(file));
+  const texts = [readTextIfExists(kexKey) ?? [], sealedKeys.map(({ content }) => fromUtf8(content))].flat();
+  const presentSecrets = [kex.secret, ...listFormerKeyFiles(dir).map((file) => readText(file).trim())];
   const timestamp = new Date(nowMs).toISOString().replace(/[-:]|\.\d+/g, '');
-  return [secretFile(join(backups, `former-${timestamp}.key`), readText(kexKey))];
+  return [...new Set(texts.map((text) => text.trim()))]
+    .filter((secret) => !presentSecrets.includes(secret))
+    .map((secret, index) =>
+      secretFile(join(backups, `former-${timestamp}${index === 0 ? '' : `-${index}`}.key`), `${secret}\n`),
+    );
 };
 
 /**

@@ -28,7 +28,7 @@ import { type NodeConfigJson, nodeConfigSchema } from './configSchema.ts';
 import { isBrokenJson } from './emptiedFiles.ts';
 import { type Installation, readInstallation } from './installation.ts';
 import { checkSourceModule, loadApplication, loadKeyEngine } from './modules.ts';
-import { readBytes, readText, readValidatedJson, withFileErrors } from './read.ts';
+import { listDirectory, readBytes, readText, readValidatedJson, withFileErrors } from './read.ts';
 import { withOwnServerFirst } from './servers/addresses.ts';
 import { readServerFile } from './servers/serverFile.ts';
 import { applyPendingChange, secretFile, writeFileAtomic } from './write.ts';
@@ -58,6 +58,14 @@ export const nodePaths = (dir: string) => ({
   /** The node's private socket, to which `isochron up` proxies the requests of local applications. */
   nodeSocket: join(dir, 'node.sock'),
 });
+
+export const isFormerKeyName = (name: string): boolean => /^former-.*\.key$/.test(name);
+
+/** Lists a validator's earlier key-exchange keys, which open the delivery backups of their time. */
+export const listFormerKeyFiles = (dir: string): string[] => {
+  const { backups } = nodePaths(dir);
+  return listDirectory(backups).flatMap((name) => (isFormerKeyName(name) ? join(backups, name) : []));
+};
 
 /** Returns a node's server URLs, comma-separated, in the order in which it tries them. */
 export const serverUrlList = ({ nats }: NodeConfigJson): string => (nats.servers ?? [nats.url]).join(',');
@@ -220,10 +228,11 @@ const assertKeysExist = (
   const file = [memberKey, natsKey, kexKey].find((path) => !existsSync(path));
   if (file === undefined) return;
   const words = ['replace', name];
+  const sealedHint = `isochron keys --unseal ${name} restores a validator's keys`;
   const remedy =
     clusterDir !== undefined && isClusterDir(clusterDir)
-      ? `to generate new keys, run ${commandText([...words, '--dir', clusterDir])}`
-      : `copy it from the cluster directory, or run this there and copy the node's new files: ${commandText(words)}`;
+      ? `${sealedHint}; to generate new keys, run ${commandText([...words, '--dir', clusterDir])}`
+      : `copy it from the cluster directory, where ${sealedHint}, or run this there and copy the node's new files: ${commandText(words)}`;
   throw new FileError(file, '', `expected a key of ${name}, found none; ${remedy}`);
 };
 

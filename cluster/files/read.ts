@@ -1,7 +1,7 @@
 /**
  * Reads user-supplied files and standard input. Each error is one line with the file, the field and what was expected.
  */
-import { closeSync, existsSync, fstatSync, openSync, readSync } from 'node:fs';
+import { closeSync, existsSync, fstatSync, openSync, readdirSync, readSync } from 'node:fs';
 import { resolve } from 'node:path';
 import type { z } from 'zod';
 import { IsochronError } from '../../protocol/errors.ts';
@@ -178,3 +178,5 @@ const withoutPrefix = (text: string, prefix: string): string =>
 
 export type TextReader = (file: string) => string | undefined;
 export const readTextIfExists: TextReader = (file) => (existsSync(file) ? readText(file) : undefined);
+
+export const listDirectory = (dir: string): readonly string[] => (existsSync(dir) ? readdirSync(dir).sort() : []);

@@ -30,7 +30,7 @@ export interface DealtShares
   /** The previous threshold, or undefined if it is unknown. */
   readonly thresholdBefore: number | undefined;
   /**
-   * The key share files to write for validators whose directories are on this machine. Every validator can also decrypt
+   * The key share files to write for validators whose other keys are on this machine. Every validator can also decrypt
    * its share from the membership.
    */
   readonly drafts: readonly PendingFile[];
@@ -57,7 +57,7 @@ export const dealShares = async (
   const tokenKey = await dealTokenKey(members, (length) => random.bytes(length), plan.threshold, fromHex(dealtSecret));
   const tokenShares = withPlannedRoutes(snapshot, { members }, plan, tokenKey.tokenShares, currentSecret !== undefined);
   const drafts = validatorsOf(members)
-    .filter(({ name }) => existsSync(clusterPaths(dir).node(name)))
+    .filter(({ name }) => existsSync(nodePaths(clusterPaths(dir).node(name)).kexKey))
     .map(({ name }) => secretFile(shareFile(dir, name), tokenKey.shares.get(name) ?? ''));
   const routeSecret = tokenShares.routes === tokenKey.tokenShares.routes ? dealtSecret : undefined;
   const { keepsRouteSecret, revokedKeys, signsAlone, thresholdBefore } = plan;

@@ -1,6 +1,7 @@
 /**
  * Connects an administrator with a key from the directory that the servers still accept. It tries the operator key,
- * then the previous operator key (in case its replacement was interrupted), and then a node's key.
+ * then the previous operator key (in case its replacement was interrupted), and then a node's key, which
+ * may be sealed for the system key.
  */
 import { existsSync, rmSync } from 'node:fs';
 import { BusDeniedError } from '../../bus/errors.ts';
@@ -9,7 +10,8 @@ import { verbs } from '../../protocol/verbs.ts';
 import { pollUntil } from '../../timing/waiting.ts';
 import { callerName, connectedServerUrl, connectOperator, type OperatorConnection, serversToTry } from '../connect.ts';
 import { type ClusterFiles, clusterPaths, readNkey, tlsOption } from '../files/clusterFiles.ts';
-import { nodePaths } from '../files/nodeFiles.ts';
+import { hasSystemKey } from '../files/nextMembership.ts';
+import { findNodeSeed } from '../files/sealedKeys.ts';
 import { type Caller, findCluster } from '../findCluster.ts';
 import { pushMembership, type VerifiedMembership } from './heldMembership.ts';
 
@@ -109,12 +111,13 @@ export const nodeKeyNotice =
  */
 const connectAsNode = async (
   caller: Caller,
-  { config, dir }: ClusterFiles,
+  files: ClusterFiles,
   { snapshot }: VerifiedMembership,
   operatorError: unknown,
 ): Promise<OperatorConnection | undefined> => {
   const { connectNats } = await import('../../bus/nats/transport.ts');
   const { clock, random } = caller;
+  const { config, dir } = files;
   const { cluster, nats: natsConfig } = config;
   const location = findCluster(caller);
   const { nats, record } = location;
@@ -122,9 +125,8 @@ const connectAsNode = async (
   // Prefer device keys. A connection that logs in as a node cannot send requests to that node, and all validators
   // should stay reachable.
   for (const { name, role } of nodes.toSorted((a, b) => Number(a.role !== 'device') - Number(b.role !== 'device'))) {
-    const keyFile = nodePaths(clusterPaths(dir).node(name)).natsKey;
-    if (!existsSync(keyFile)) continue;
-    const { seed } = readNkey(keyFile);
+    const seed = findNodeSeed(files, name, 'natsKey');
+    if (seed === undefined) continue;
     const login = { servers: serversToTry(location), seed, ...tlsOption(dir, natsConfig.tls) };
     try {
       const bus = await connectNats({ ...login, cluster, node: name, role, clock, random, verbs });
@@ -147,5 +149,8 @@ const connectAsNode = async (
       if (!isNotRunning(error) && !(error instanceof BusDeniedError)) throw error;
     }
   }
+  if (operatorError instanceof IsochronError && !hasSystemKey(files) && existsSync(clusterPaths(dir).sealedKeys))
+    operatorError.message +=
+      ". To log in with a validator's sealed key, put keys/system.nk back, or pass --deputy files";
   throw operatorError;
 };

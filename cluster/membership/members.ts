@@ -2,6 +2,7 @@
  * Reads and replaces a cluster's membership (its signed member list) for an administrator. The current version is the
  * newest one among the cluster directory and the running nodes.
  */
+
 import { existsSync } from 'node:fs';
 import { IsochronError } from '../../protocol/errors.ts';
 import { envelopeSchema } from '../../protocol/membership/envelope.ts';
@@ -13,6 +14,8 @@ import { callerName, type OperatorConnection } from '../connect.ts';
 import { type ClusterFiles, clusterPaths, readClusterFiles, readClusterMembership } from '../files/clusterFiles.ts';
 import { prepareMembershipFiles, prepareSingleServerFiles, readRouteSecret } from '../files/membershipFiles.ts';
 import type { SignedMembership } from '../files/nextMembership.ts';
+import { listPlainKeys } from '../files/plainKeys.ts';
+import { prepareSealedKeys } from '../files/sealedKeys.ts';
 import { prepareUndo, writeFilesAtomic } from '../files/write.ts';
 import { type Caller, commandFor, findCluster } from '../findCluster.ts';
 import { routeRecoveryMs } from '../host/servers/serverReloader.ts';
@@ -30,6 +33,7 @@ import {
   isConflict,
   writeIfUnchanged,
 } from './conflicts.ts';
+import { prepareExposedKeys } from './exposedKeys.ts';
 import {
   type ClusterTime,
   fetchClusterTime,
@@ -152,6 +156,8 @@ export const replaceMembership = async (
     ...pendingFiles,
     ...prepareMembershipFiles(files.dir, snapshot, envelope, pendingFiles, routeSecret),
     ...serverConfigFiles,
+    ...prepareSealedKeys(files, listPlainKeys(files, snapshot, pendingFiles), caller.random),
+    ...prepareExposedKeys(files, currentMembership.snapshot, snapshot),
   ];
   const undo = await writeIfUnchanged(caller.clock, files, [stored, currentMembership.snapshot], () => {
     const restoreFiles = prepareUndo(files.dir, allPendingFiles);

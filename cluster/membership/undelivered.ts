@@ -82,7 +82,7 @@ export const findUndeliveredMembership = async ({
 };
 
 /** `status` also works without a valid membership file, which `doctor` reports with a check of its own. */
-const readSnapshotIfValid = (dir: string): Snapshot | undefined => {
+export const readSnapshotIfValid = (dir: string): Snapshot | undefined => {
   try {
     return readClusterMembership(readClusterFiles(dir)).snapshot;
   } catch (error) {

@@ -241,7 +241,7 @@ const nodesHealth = (view: ClusterView, includeErrorCodes: boolean): ComponentRe
     // A node's failed check is only a warning for the cluster, because the other nodes keep working.
     ...groupFindings(collectReports(view, 'nodes')).map(asWarning),
     ...unsignedParameterFindings(view),
-    ...(view.undeliveredMembership === undefined ? [] : [view.undeliveredMembership]),
+    ...[view.undeliveredMembership, view.exposedKeys].filter((finding) => finding !== undefined),
   ];
   if (nodes.length === 0)
     findings.push({ status, cause: 'no nodes are known', fix: { advice: 'check the cluster', command: ['doctor'] } });

@@ -78,6 +78,8 @@ export interface ClusterView {
   readonly hostPid?: number | undefined;
   /** Set if the cluster directory has a membership change that the validators lack. */
   readonly undeliveredMembership?: Finding | undefined;
+  /** Set if a hand-over has found node keys that are still in use. */
+  readonly exposedKeys?: Finding | undefined;
   /** The nodes, sorted by role and then by name. */
   readonly nodes: readonly NodeView[];
   /**

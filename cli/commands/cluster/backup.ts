@@ -1,11 +1,15 @@
 /** `isochron backup` saves a cluster directory or keyed actors to a single file. */
-import { existsSync } from 'node:fs';
+
+import { existsSync, readFileSync } from 'node:fs';
 import { basename, dirname, resolve, sep } from 'node:path';
-import { isCustodianBackup, writeBackup } from '../../../cluster/files/backup.ts';
-import { resolveRealDir } from '../../../cluster/files/clusterFiles.ts';
+import { assertSafeToOverwrite, isCustodianBackup, openBackup, writeBackup } from '../../../cluster/files/backup.ts';
+import { clusterPaths, resolveRealDir } from '../../../cluster/files/clusterFiles.ts';
+import { listPlainKeys } from '../../../cluster/files/plainKeys.ts';
 import { refuseOverwriteError } from '../../../cluster/files/read.ts';
+import { secretFile, writeFileAtomic } from '../../../cluster/files/write.ts';
 import { openMembership, saveNewestMembership } from '../../../cluster/membership/members.ts';
 import { findClustersWithActors, hasOwnActors } from '../../../cluster/storeLogin.ts';
+import { ignoreIsochronError } from '../../../protocol/errors.ts';
 import { isBackup, writeActorBackup } from '../../../runtime/durable/admin/backup.ts';
 import { clusterOf, openItemSource } from '../../../runtime/durable/admin/stores.ts';
 import type { Arguments } from '../../arguments.ts';
@@ -33,11 +37,19 @@ export const backup = async (context: Context, args: Arguments<'backup'>): Promi
   const isForDeputies = args.forDeputies;
   const plan = { file, passphrase, isForDeputies, nowMs: clock.now() };
   const replacesCustodianBackup = !isForDeputies && isCustodianBackup(file);
+  const lacksSystemKey = !existsSync(clusterPaths(files.dir).key('system'));
+  if (lacksSystemKey) await keepBackupWithSystemKey(context, file, passphrase);
   const summary = writeBackup(files, plan, random);
   if (replacesCustodianBackup)
     output.warn(
       `${file} was a backup for deputies, and now opens without them. Before you hand it out, repeat this command with --for-deputies`,
     );
+  if (lacksSystemKey && !isForDeputies)
+    output.message(
+      "This backup lacks keys/system.nk. A rebuild, a hand-over and a renewal need that key's offline copy or the deputies' files.",
+    );
+  if (listPlainKeys(files, membership.currentMembership.snapshot).length > 0)
+    output.warn("this directory still holds validators' unencrypted keys; isochron doctor lists them");
   if (summary.leftOut.length > 0)
     output.message(`skipped files that are not part of a cluster: ${summary.leftOut.join(', ')}`);
   if (file.startsWith(files.dir + sep))
@@ -49,6 +61,22 @@ export const backup = async (context: Context, args: Arguments<'backup'>): Promi
     ].join('\n'),
   );
   return undefined;
+};
+
+/**
+ * Copies the backup that is about to be replaced, unless it is known to lack the system key. It may be that key's only
+ * copy.
+ */
+const keepBackupWithSystemKey = async ({ clock, output }: Context, file: string, passphrase = ''): Promise<void> => {
+  if (!existsSync(file)) return;
+  assertSafeToOverwrite(file);
+  const earlier = await openBackup(file, async () => passphrase).catch(ignoreIsochronError);
+  if (earlier?.files.every(({ path }) => path !== 'keys/system.nk')) return;
+  const keptFile = `${file}.${Math.floor(clock.now())}`;
+  writeFileAtomic(secretFile(keptFile, readFileSync(file)));
+  output.warn(
+    `the earlier backup may hold keys/system.nk, so it was kept as ${keptFile}; delete it once that key is stored offline`,
+  );
 };
 
 const inconsistentBackupWarning = (cluster: string): string =>

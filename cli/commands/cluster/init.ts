@@ -6,9 +6,10 @@ import { recommendedServerVersion } from '../../../bus/nats/versions.ts';
 import { readNetworkInterfaces } from '../../../bus/networkInterfaces.ts';
 import { cliProgramName, commandText } from '../../../cluster/commandText.ts';
 import { UsageError } from '../../../cluster/errors.ts';
-import { clusterPaths } from '../../../cluster/files/clusterFiles.ts';
+import { clusterPaths, readClusterFiles } from '../../../cluster/files/clusterFiles.ts';
 import { invalidNatsUrlMessage, normalizeServerUrl } from '../../../cluster/files/configSchema.ts';
 import { type CreatedCluster, makeCluster, type NewCluster } from '../../../cluster/files/makeCluster.ts';
+import { sealPlainKeys } from '../../../cluster/files/plainKeys.ts';
 import { readText } from '../../../cluster/files/read.ts';
 import { hostAndPort } from '../../../cluster/files/servers/addresses.ts';
 import { assertOwnAddress, planServer, type ServerEndpoint } from '../../../cluster/files/servers/serverPlan.ts';
@@ -56,6 +57,7 @@ export const run = async (context: Context, args: Arguments<'init'>): Promise<un
     clock,
     random,
   );
+  sealPlainKeys(readClusterFiles(newCluster.dir), random);
   const isLocal = globals.nats === undefined || isLoopback(hostAndPort(newCluster.nats).host);
   const folder = basename(newCluster.dir);
   if (cluster === undefined && newCluster.cluster !== folder.toLowerCase())
@@ -167,6 +169,8 @@ const remoteNextSteps = (dir: string, { servers, ...singleServer }: NewCluster['
   '  copy each directory in nodes/ to its machine and start the node there, then check the status from here:',
   `  ${cliProgramName()} node <directory>`,
   `  ${commandText(['status', '--dir', dir])}`,
+  '  finally, take the keys that this command lists off this machine:',
+  `  ${commandText(['doctor', '--dir', dir])}`,
 ];
 
 const formatPorts = (server: ServerEndpoint & { readonly routePort?: number }): string =>

@@ -16,6 +16,7 @@ import {
 } from '../../../cluster/files/clusterFiles.ts';
 import { nodePaths } from '../../../cluster/files/nodeFiles.ts';
 import { recordUnconfirmedRestore } from '../../../cluster/files/restoreRecord.ts';
+import { unsealNode } from '../../../cluster/files/unsealNode.ts';
 import { commandFor } from '../../../cluster/findCluster.ts';
 import {
   isConfirmedByNodes,
@@ -25,7 +26,7 @@ import {
 } from '../../../cluster/membership/members.ts';
 import { isNodeDir } from '../../../cluster/status/localNode.ts';
 import { readNodeConfig } from '../../../cluster/storeLogin.ts';
-import type { Snapshot } from '../../../protocol/membership/types.ts';
+import { type Snapshot, validatorNamesOf } from '../../../protocol/membership/types.ts';
 import { isBackup, readBackup } from '../../../runtime/durable/admin/backup.ts';
 import { restoreItems } from '../../../runtime/durable/admin/restoreRecords.ts';
 import { isServerUrl } from '../../../runtime/durable/admin/stores.ts';
@@ -68,9 +69,12 @@ export const restore = async (context: Context, args: Arguments<'restore'>): Pro
   const { snapshot } = membership?.currentMembership ?? { snapshot: restoredSnapshot };
   const isClusterReachable = membership !== undefined && (await isConfirmedByNodes(membership));
   if (!isClusterReachable) recordUnconfirmedRestore(files.dir, snapshot);
-  const membershipText = isClusterReachable
-    ? membershipVersionText(snapshot, isNewer)
-    : unreachableText(context, files, snapshot);
+  // The cluster may never have been deployed, in which case its directory is useless without the validators' keys.
+  if (membership !== undefined && membership.connection === undefined)
+    for (const name of validatorNamesOf(snapshot)) unsealNode(files, name, context.clock.now());
+  const failureText =
+    membership === undefined ? rejectedText(context, files) : unreachableText(context, files, snapshot);
+  const membershipText = isClusterReachable ? membershipVersionText(snapshot, isNewer) : failureText;
   output.result(
     {
       cluster: archive.cluster,
@@ -236,6 +240,13 @@ const membershipVersionText = ({ seq }: Snapshot, isNewer: boolean): string =>
   isNewer
     ? `The membership has changed since the backup. Version ${seq} was fetched from the running nodes.`
     : `The running nodes have the same membership (version ${seq}).`;
+
+const rejectedText = (context: Context, { dir }: ClusterFiles): string =>
+  [
+    'The servers rejected the keys in this backup, so its membership is outdated. Put keys/system.nk back, or add --deputy',
+    "files. The next command then logs in with a validator's sealed key:",
+    `  ${commandFor(context, dir, ['membership', 'show'])}`,
+  ].join('\n');
 
 const unreachableText = (context: Context, { dir }: ClusterFiles, { seq }: Snapshot): string =>
   [

@@ -13,6 +13,7 @@ import { nodeConfigSchema } from '../../../cluster/files/configSchema.ts';
 import { nodePaths } from '../../../cluster/files/nodeFiles.ts';
 import { readValidatedJson } from '../../../cluster/files/read.ts';
 import { commandFor } from '../../../cluster/findCluster.ts';
+import { findExposedKeys } from '../../../cluster/membership/exposedKeys.ts';
 import { findUndeliveredMembership } from '../../../cluster/membership/undelivered.ts';
 import { resolveServerLogin } from '../../../cluster/serverLogin.ts';
 import { fixText, healthReportOf, ownProblemsOf } from '../../../cluster/status/health.ts';
@@ -72,12 +73,13 @@ export const run = async (context: Context, args: Arguments<'status'>): Promise<
         (storage) => storage ?? unknownStorageReport(validatorsOnlyText),
         storageReportFromError,
       );
+    const exposedKeys = findExposedKeys(dir);
     const report = await fetchHealthReport(context, args, inspectStorage, async () => {
       const [view, undeliveredMembership] = await Promise.all([
         gatherer.gather({ trees: true, elections: true, partitions: true, summarizesDevices: true }),
         findUndeliveredMembership(connection),
       ]);
-      const health = healthReportOf({ ...view, hostPid: record?.pid, undeliveredMembership });
+      const health = healthReportOf({ ...view, hostPid: record?.pid, undeliveredMembership, exposedKeys });
       return { ...health, healthUrl: record?.health ?? null };
     });
     return showReport(context, args, report, (words) => commandFor(context, dir, words));

@@ -16,7 +16,9 @@ import { findUnrevokedMembers } from '../../../cluster/files/formerMembers.ts';
 import { listKeptSecrets, removeKeptShares } from '../../../cluster/files/keptShares.ts';
 import { prepareSingleServerFiles } from '../../../cluster/files/membershipFiles.ts';
 import type { SignedMembership } from '../../../cluster/files/nextMembership.ts';
+import { listPlainKeys, sealPlainKeys } from '../../../cluster/files/plainKeys.ts';
 import { readText } from '../../../cluster/files/read.ts';
+import { isSealed } from '../../../cluster/files/sealedKeys.ts';
 import { hostAndPort } from '../../../cluster/files/servers/addresses.ts';
 import { linksOf } from '../../../cluster/files/servers/certificateFiles.ts';
 import { countMissingServers, migrateToServerPerValidator } from '../../../cluster/files/servers/serverLayout.ts';
@@ -33,6 +35,7 @@ import { validatorNamesOf } from '../../../protocol/membership/types.ts';
 import type { Arguments } from '../../arguments.ts';
 import { confirm } from '../../confirm.ts';
 import type { Context } from '../../context.ts';
+import { deployedKeysChecks } from '../../doctor/deployedKeys.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import { formatCount } from '../../render/text.ts';
 import { confirmAndApplyMembership, pushResultLines, reportDelivery } from '../membership/signedChange.ts';
@@ -83,6 +86,7 @@ export const run = async (context: Context, args: Arguments<'upgrade'>): Promise
     return exitCodes.failure;
   }
   removeKeptShares(files.dir);
+  sealPlainKeys(files, context.random);
   writeFilesAtomic(files.dir, plan.serverFiles);
   const nextSteps = connection ? await upgrade(context, membership, connection, plan.outdated) : [];
   if (connection !== undefined && nextSteps.length > 0)
@@ -104,12 +108,14 @@ const planUpgrade = async (context: Context, membership: Membership) => {
     ({ file, content }) => readText(file) !== content,
   );
   const parameters = await planParameters(context, membership);
+  const hasUnsealedKeys = listPlainKeys(files, currentMembership.snapshot).some((key) => !isSealed(files.dir, key));
   const lines = [
     ...outdatedLines(outdated),
     ...serverFiles.map(
       ({ file }) => `Update ${file}, which is out of date. If its server is running, restart it afterwards.`,
     ),
     ...listKeptSecrets(files.dir).map((id) => `Delete the copy of all shares of backup ${id} from keys/dealings/.`),
+    ...(hasUnsealedKeys ? ["Save a copy of the validators' keys that only the system key can open."] : []),
     ...parameters.lines,
   ];
   return { lines, outdated, parameters, serverFiles };
@@ -128,6 +134,8 @@ const collectNotices = async (context: Context, membership: Membership): Promise
       `${missingServerCount} validators share one nats-server, which is a single point of failure. Give each its own with: ${command(['upgrade', '--own-servers'])}`,
     formerNames.length > 0 &&
       `These former members are not revoked: ${formerNames.join(', ')}. To revoke them, which also ends all current tokens, run: ${command(['mat', 'redeal', '--revoke'])}`,
+    deployedKeysChecks(files, snapshot, true).length > 0 &&
+      `This directory holds keys that its daily commands do not need. After the upgrade, remove those that this command lists: ${command(['doctor'])}\nOlder copies and backups of the directory still hold these keys, so replace them with a new backup, and destroy them.`,
     threshold && thresholdAdvice({ threshold, validators: validatorNamesOf(snapshot).length }, command),
   ].filter((notice) => typeof notice === 'string');
 };

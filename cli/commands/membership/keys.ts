@@ -1,17 +1,26 @@
 /** `isochron keys` lists the public keys and file modes in a cluster or node directory. It never prints seeds. */
+
 import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { shellQuote } from '../../../cluster/commandText.ts';
-import { FileError } from '../../../cluster/errors.ts';
-import { resolveRealDir } from '../../../cluster/files/clusterFiles.ts';
+import { FileError, UsageError } from '../../../cluster/errors.ts';
+import { clusterPaths, readClusterFiles, resolveRealDir } from '../../../cluster/files/clusterFiles.ts';
 import { type KeyFile, listKeyFiles } from '../../../cluster/files/keyFiles.ts';
+import { loadSystemKey } from '../../../cluster/files/nextMembership.ts';
 import { nodePaths } from '../../../cluster/files/nodeFiles.ts';
-import { locateCluster } from '../../../cluster/findCluster.ts';
+import { unsealNode } from '../../../cluster/files/unsealNode.ts';
+import { commandFor, locateCluster } from '../../../cluster/findCluster.ts';
+import { findExposedKeys } from '../../../cluster/membership/exposedKeys.ts';
+import { fixText } from '../../../cluster/status/health.ts';
+import type { Arguments } from '../../arguments.ts';
 import type { Context } from '../../context.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import { wrappedTableLines } from '../../render/table.ts';
+import { withRecoveredSystemKey } from './deputies.ts';
 
-export const run = async (context: Context): Promise<ExitCode | undefined> => {
+export const run = async (context: Context, args: Arguments<'keys'>): Promise<ExitCode | undefined> => {
+  if (args.unseal !== undefined) unseal(await withRecoveredSystemKey(context, args), args.unseal);
+  else if (args.deputy.length > 0) throw new UsageError('--deputy needs --unseal');
   const dir = findKeyDirectory(context);
   const keys = await listKeyFiles(dir);
   if (keys.length === 0) throw new FileError(dir, '', 'no cluster or node key files found');
@@ -27,6 +36,22 @@ export const run = async (context: Context): Promise<ExitCode | undefined> => {
     );
   }
   return problemKeys.length === 0 ? exitCodes.ok : exitCodes.failure;
+};
+
+/** @throws FileError without the system key; UsageError if the node has no sealed keys */
+const unseal = (context: Context, node: string): void => {
+  const files = { ...readClusterFiles(locateCluster(context).dir), system: context.system };
+  if (!unsealNode({ ...files, system: loadSystemKey(files) }, node, context.clock.now()))
+    throw new UsageError(
+      `--unseal: expected a validator with keys in ${clusterPaths(files.dir).sealedKeys}, got '${node}'`,
+    );
+  context.output.message(`The keys of ${node} are now unencrypted. Delete them again once you have copied them.`);
+};
+
+export const warnAboutExposedKeys = (context: Context, dir: string): void => {
+  const finding = findExposedKeys(dir);
+  if (finding === undefined) return;
+  context.output.warn(`${finding.cause}; ${fixText(finding.fix, (words) => commandFor(context, dir, words))}`);
 };
 
 /** Returns the given directory if it belongs to a node, and the cluster directory otherwise. */

@@ -34,6 +34,7 @@ import { add } from './add.ts';
 import { applyDueSteps } from './apply.ts';
 import { assertKeepsData, observeDeparture } from './departure.ts';
 import { generateLoginKeys, signHandOver, withInheritedRevocations } from './handOver.ts';
+import { warnAboutExposedKeys } from './keys.ts';
 import { confirmAndApplyMembership, parameterLines } from './signedChange.ts';
 import { checkedSigningTime, loadAdministrator, planValidatorChange, signChange } from './signing.ts';
 
@@ -204,6 +205,7 @@ const handOverCluster = async (context: Context, args: Arguments<'membership'>):
   const nextMembership = await signHandOver(context, membership, change, { membersFrom });
   const code = await confirmAndApplyMembership(context, membership, nextMembership);
   if (code === exitCodes.ok && membership.connection !== undefined) await warnAboutStaleHolderSignatures(context);
+  warnAboutExposedKeys(context, files.dir);
   return code;
 };
 
