@@ -1,13 +1,15 @@
 /** Reads, formats and validates MAC addresses. */
 
-/** Matches `02:00:5e:10:00:01`, `02-00-5e-10-00-01`, `0200.5e10.0001` and `02005e100001`. */
-const macPattern = /^[0-9a-f]{2}(?:[:.-]?[0-9a-f]{2}){5}$/i;
-const macHexDigits = 12;
+/**
+ * Matches `02:00:5e:10:00:01`, `02-00-5e-10-00-01`, `0200.5e10.0001`, `02005e-100001` and `02005e100001`. The groups are
+ * equally long, so that a spreadsheet's `6000000001.00` is not an address.
+ */
+const macPattern = /^(?:(?:\w{2}[:.-]){5}\w{2}|(?:\w{4}[:.-]){2}\w{4}|\w{6}[:.-]?\w{6})$/;
 
 /** Returns the MAC address as 12 lower-case hex digits, or undefined if the text is not a MAC address. */
 export const readMac = (text: string): string | undefined => {
   const digits = text.replace(/[:.-]/g, '').toLowerCase();
-  return macPattern.test(text) && digits.length === macHexDigits ? digits : undefined;
+  return macPattern.test(text) && /^[0-9a-f]+$/.test(digits) ? digits : undefined;
 };
 
 /** Formats 12 hex digits as `02:00:5e:10:00:01`. */

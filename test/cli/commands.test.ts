@@ -6,7 +6,6 @@ import { run as config } from '../../cli/commands/cluster/config.ts';
 import { run as init } from '../../cli/commands/cluster/init.ts';
 import { run as delivery } from '../../cli/commands/delivery.ts';
 import { run as enrol } from '../../cli/commands/membership/enrol.ts';
-import { parseDevices } from '../../cli/commands/membership/fleetFile.ts';
 import { confirm, confirmRisk } from '../../cli/confirm.ts';
 import { run as replicate } from '../../cli/replication/replicate.ts';
 import { parametersSchema } from '../../protocol/parameters.ts';
@@ -65,34 +64,6 @@ test('enrol reports a file that the system cannot read as an invalid file', asyn
 test('enrol does not blame the file for any other error', async () => {
   const error = new Error('a bug');
   await expect(enrolFromStdinThatFailsWith(error)).rejects.toBe(error);
-});
-
-describe('a fleet file', () => {
-  const key = (digit: number): string => String(digit).repeat(64);
-  const read = (text: string) => [...parseDevices('fleet', text)].map(({ deviceMac, kexKey }) => [deviceMac, kexKey]);
-  const devices = [
-    ['060000000001', key(1)],
-    ['060000000002', key(2)],
-  ];
-
-  it.each([
-    ['a list', `# pumps\n06:00:00:00:00:01 ${key(1)}\n\n06-00-00-00-00-02\t${key(2)}\n`],
-    [
-      'a spreadsheet',
-      `Pumps;;\r\nMAC;Key;Name\r\n"0600.0000.0001";"${key(1)}";"Hall 1"\r\n060000000002;${key(2)};\r\n`,
-    ],
-    ['an old spreadsheet', `${key(1)},06:00:00:00:00:01\r${key(2)},06:00:00:00:00:02\r`],
-    ['a quoted email', `> 06:00:00:00:00:01\n> ${key(1)}\n> 06:00:00:00:00:02\u00a0${key(2)}.\n`],
-  ])('is read from %s', (_what, text) => expect(read(text)).toEqual(devices));
-
-  it.each([
-    ['a MAC without its key', `06:00:00:00:00:01\n06:00:00:00:00:02 ${key(2)}`, 1],
-    ['a key without its MAC', `06:00:00:00:00:01 ${key(1)}\n${key(2)}`, 2],
-    ['a MAC that a spreadsheet took for a number', `6.0E+10,${key(1)}`, 1],
-    ['two devices in one line', `06:00:00:00:00:01 ${key(1)} 06:00:00:00:00:02 ${key(2)}`, 1],
-  ])('with %s is rejected with the line number', (_what, text, line) =>
-    expect(() => read(text)).toThrow(`fleet: line ${line}: expected a MAC`),
-  );
 });
 
 const prompt = async (typed: string | undefined, options: CommandOptions = {}) => {

@@ -2,7 +2,7 @@
 import { FileError } from '../../../cluster/errors.ts';
 import { readInput } from '../../../cluster/files/read.ts';
 import { macWithColons, readMac, validateSenderMac } from '../../../protocol/mac.ts';
-import { splitWords } from '../../../protocol/text.ts';
+import { splitLines, splitWords } from '../../../protocol/text.ts';
 import type { VerbRequest } from '../../../protocol/verbs.ts';
 import type { Context } from '../../context.ts';
 
@@ -10,8 +10,6 @@ export type Device = VerbRequest<'keys.enrol'>['devices'][number];
 
 /** Maximum file size. It fits about 800,000 devices, which is more than a cluster can serve in one epoch. */
 export const fleetBytesMax = 64 * 1_048_576;
-
-const invalidLineMessage = 'expected a MAC of 12 hex digits and an X25519 key of 64 hex digits';
 
 type NumberedDevice = Device & { readonly line: number };
 
@@ -92,50 +90,97 @@ export const readDevices = async (context: Context, file: string): Promise<Devic
 export const readMacs = async (context: Context, file: string): Promise<readonly string[]> => {
   const { source, text } = await readInput(context, file, fleetBytesMax);
   const macs = new Set<string>();
-  for (const { lineNumber, words } of wordsByLine(text)) {
-    if (words[0]?.startsWith('#') || !words.some((word) => looksLikeMacOrKey(word) && !isKey(word))) continue;
-    const [mac, ...otherMacs] = words.flatMap((word) => readMac(word) ?? []);
-    if (mac === undefined || otherMacs.length > 0)
-      throw new FileError(source, `line ${lineNumber}`, 'expected one MAC of 12 hex digits');
-    macs.add(mac);
-  }
+  for (const { deviceMac } of parseEntries(source, text)) macs.add(deviceMac);
   if (macs.size === 0) throw new FileError(source, '', 'expected a MAC address on each line, found none');
   return [...macs];
 };
 
 const isKey = (word: string): boolean => /^[0-9a-f]{64}$/i.test(word);
 
-/** Yields each line as its words, without holding all lines in memory. */
-function* wordsByLine(text: string): Generator<{ readonly lineNumber: number; readonly words: readonly string[] }> {
-  let lineNumber = 0;
-  for (const [, line = ''] of text.matchAll(/([^\r\n]*)(?:\r\n?|\n|$)/g))
-    yield { lineNumber: ++lineNumber, words: splitWords(line) };
+/** A quoted cell may contain line breaks (RFC 4180), unless it is in a comment. */
+const cellPattern = /(?:(?:"[^"]*")+(?=[,;\t\r\n]|$)|[^,;\t\r\n]*)/.source;
+const rowPattern = new RegExp(`(#[^\\r\\n]*|${cellPattern}(?:[,;\\t]${cellPattern})*)(?:\\r\\n?|\\n|$)`, 'g');
+/** A spreadsheet's error values, such as `#N/A` and `#REF!`, begin like a comment but take the place of an address. */
+const commentPattern = /^#(?!N\/A$|[A-Z/0]+[!?]$)/;
+/** Matches a row with a cell such as `MAC` or `Device MAC address`. */
+const columnTitlesPattern = /(^|[,;|\t])["\s>]*(device[ _-]?)?mac([ _-]?add?r\w*)?["\s]*($|[,;|\t])/i;
+/** Matches the numbers that a title may have: a date, a time of day, a year, and the name of the curve. */
+const titleNumberPattern =
+  /(?<![\w:.-])(\d{4}([./-]\d\d?){2}|(\d\d?[./-]){2}\d{4}|\d\d?(:\d\d){1,2}|20\d\d)(?![\w:.-])|25519/g;
+/** Matches a part of an address or key, one with short or mistyped groups, or a spreadsheet's number like `6E+10`. */
+const damagedEntryPattern = /([0-9a-f]{2}[:.-]?){4}|\b(\w\w?[:. -]){4}\w|\dE\+\d|(\d[ .]?){5}/i;
+
+/** Returns whether a line is plain text, rather than an address, a key or a device name such as `pump-7`. */
+const isText = (words: readonly string[]): boolean => {
+  const text = words.join(' ').replace(titleNumberPattern, '');
+  const isDeviceName = words.length === 1 && /\d/.test(text);
+  return /[^\P{L}a-f]/iu.test(text) && !damagedEntryPattern.test(text) && !isDeviceName;
+};
+
+/**
+ * Yields the lines that are neither blank, comments nor headings, without holding all lines in memory. Below the column
+ * titles or the first device, other text may be a device without its address. A heading must then be a row of column
+ * titles or repeat an earlier heading, as in concatenated lists.
+ */
+function* entryLines(text: string) {
+  const headings = new Set<string>();
+  let isInTable = false;
+  let nextLine = 1;
+  for (const [, content = ''] of text.matchAll(rowPattern)) {
+    const line = nextLine;
+    nextLine += splitLines(content).length;
+    const words = splitWords(content);
+    if (!/[\p{L}\p{N}]/u.test(content) || commentPattern.test(words[0] ?? '')) continue;
+    const macs = words.flatMap((word) => readMac(word) ?? []);
+    if (macs.length === 0 && isText(words)) {
+      const heading = words.join(' ').toLowerCase();
+      const hasColumnTitles = columnTitlesPattern.test(content);
+      if (hasColumnTitles || !isInTable) headings.add(heading);
+      isInTable ||= hasColumnTitles;
+      if (headings.has(heading)) continue;
+    }
+    isInTable = true;
+    yield { line, macs, keys: words.filter(isKey), isOneCell: words.length === 1 && !/[,;\t]/.test(content) };
+  }
 }
 
 /**
- * Returns whether a word looks like part of a MAC or key, even a damaged one. Lines without such a word are headings or
- * labels.
+ * Parses one MAC per line, and the keys that go with it. It tolerates the extra columns of a spreadsheet, and a key that
+ * an email client has wrapped onto the next line.
+ * @throws FileError that names the line
  */
-const looksLikeMacOrKey = (word: string): boolean => /(?:[0-9a-f]{2}[:.-]?){4}/i.test(word);
-
-/**
- * Parses one MAC and key per line. It tolerates the extra columns and headings of a spreadsheet, and a key that an
- * email client has wrapped onto the next line.
- */
-export function* parseDevices(source: string, text: string): Generator<NumberedDevice> {
-  let incompleteEntry: { readonly macs: readonly string[]; readonly line: number } | undefined;
-  const invalidLineError = (line: number): FileError => new FileError(source, `line ${line}`, invalidLineMessage);
-  for (const { lineNumber, words } of wordsByLine(text)) {
-    if (words[0]?.startsWith('#') || !words.some(looksLikeMacOrKey)) continue;
-    const line = incompleteEntry?.line ?? lineNumber;
-    const macs = [...(incompleteEntry?.macs ?? []), ...words.flatMap((word) => readMac(word) ?? [])];
-    const [kexKey, ...extraKeys] = words.filter(isKey);
+function* parseEntries(source: string, text: string) {
+  let entry: { readonly deviceMac: string; readonly keys: string[]; readonly line: number } | undefined;
+  for (const { isOneCell, keys, line, macs } of entryLines(text)) {
+    if (isOneCell && keys.length === 1 && entry?.keys.length === 0) {
+      entry.keys.push(...keys);
+      continue;
+    }
+    if (entry !== undefined) yield entry;
     const [deviceMac] = macs;
-    if (deviceMac === undefined || macs.length > 1 || extraKeys.length > 0) throw invalidLineError(line);
-    incompleteEntry = kexKey === undefined ? { macs, line } : undefined;
-    if (kexKey !== undefined) yield { deviceMac, kexKey: kexKey.toLowerCase(), line };
+    if (deviceMac === undefined) throw new FileError(source, `line ${line}`, missingMacMessage);
+    if (macs.length > 1)
+      throw new FileError(
+        source,
+        `line ${line}`,
+        `expected a MAC in one column, but ${macs.join(' and ')} could be one`,
+      );
+    entry = { deviceMac, keys, line };
   }
-  if (incompleteEntry !== undefined) throw invalidLineError(incompleteEntry.line);
+  if (entry !== undefined) yield entry;
+}
+
+const missingMacMessage =
+  'expected a MAC of 12 hex digits with its leading zeros, such as 06:00:0c:1b:00:02; in a spreadsheet, format that column as text, and begin a comment with #';
+
+/** Parses the devices to enrol, each of which needs a key. @throws FileError that names the line */
+export function* parseDevices(source: string, text: string): Generator<NumberedDevice> {
+  for (const { deviceMac, keys, line } of parseEntries(source, text)) {
+    const [kexKey] = keys;
+    if (kexKey === undefined || keys.length > 1)
+      throw new FileError(source, `line ${line}`, 'expected a MAC and one X25519 key of 64 hex digits');
+    yield { deviceMac, kexKey: kexKey.toLowerCase(), line };
+  }
 }
 
 /**
