@@ -3,6 +3,7 @@
  * doc/neps/nep-0001-npy-format.rst.
  */
 import { endianness } from 'node:os';
+import { crc32 } from 'node:zlib';
 import { type UnzipFileInfo, unzipSync, Zip, ZipPassThrough } from 'fflate';
 import { SourceError } from '../ports.ts';
 import {
@@ -92,12 +93,35 @@ const checkMemberSize = ({ name, size, originalSize }: UnzipFileInfo): boolean =
   throw damagedFileError(`${name}: the array is too large (${originalSize} bytes): save it in parts`);
 };
 
+/**
+ * Reads the CRC-32 of each member from the central directory, because fflate neither checks nor exposes it. The offsets
+ * are those of PKWARE's APPNOTE.TXT, sections 4.3.12 to 4.3.16.
+ */
+const readChecksums = (zip: Buffer): ReadonlyMap<string, number> => {
+  const hasSignature = (offset: number, signature: string) => zip.toString('latin1', offset, offset + 4) === signature;
+  const end = zip.lastIndexOf('PK\x05\x06', -22, 'latin1');
+  const isZip64 = hasSignature(end - 20, 'PK\x06\x07');
+  const start = zip.readUInt32LE(isZip64 ? zip.readUInt32LE(end - 12) + 48 : end + 16);
+  const checksums = new Map<string, number>();
+  for (let offset = start; !hasSignature(offset, isZip64 ? 'PK\x06\x06' : 'PK\x05\x06'); ) {
+    if (!hasSignature(offset, 'PK\x01\x02')) throw new RangeError('expected an entry of the central directory');
+    const name = zip.subarray(offset + 46, offset + 46 + zip.readUInt16LE(offset + 28));
+    const isUtf8 = (zip.readUInt16LE(offset + 8) & 0x800) !== 0;
+    // No checksum covers the name, but the member's own header repeats it.
+    if (zip.indexOf(name) < start)
+      checksums.set(name.toString(isUtf8 ? 'utf8' : 'latin1'), zip.readUInt32LE(offset + 16));
+    offset += 46 + name.length + zip.readUInt16LE(offset + 30) + zip.readUInt16LE(offset + 32);
+  }
+  return checksums;
+};
+
 const readZipEntries = (zip: Buffer): readonly (readonly [string, Buffer])[] => {
   try {
-    return Object.entries(unzipSync(zip, { filter: checkMemberSize })).map(([name, bytes]) => [
-      name,
-      Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length),
-    ]);
+    const members = Object.entries(unzipSync(zip, { filter: checkMemberSize }));
+    const checksums = readChecksums(zip);
+    if (members.length !== checksums.size || members.some(([name, bytes]) => crc32(bytes) !== checksums.get(name)))
+      throw damagedFileError('the file is damaged, because its checksums do not match: copy it again');
+    return members.map(([name, bytes]) => [name, Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)]);
   } catch (error) {
     throw error instanceof SourceError ? error : damagedFileError('the file is truncated or damaged: copy it again');
   }

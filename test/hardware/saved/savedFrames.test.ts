@@ -3,7 +3,9 @@ import { spawnSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { isDeepStrictEqual } from 'node:util';
 import fc from 'fast-check';
+import { unzipSync, zipSync } from 'fflate';
 import { describe, expect, it } from 'vitest';
 import { run } from '../../../cli/commands/capture.ts';
 import { SourceError } from '../../../hardware/index.ts';
@@ -131,6 +133,28 @@ describe('per-frame strings', () => {
     expect(readNumpy(Buffer.concat([...encodeNpz([file])]))).toEqual(expected);
     expect(readMatlab(Buffer.concat([...encodeMat([file])]))).toEqual(expected);
   });
+
+  it.each([0, 6] as const)(
+    'are intact or refused after any byte of an .npz at level %i has changed',
+    { tags: 'slow' },
+    (level) => {
+      const arrays = [named([long, 'b']), { ...named(['c']), name: 'größe' }];
+      const zip = Buffer.from(zipSync(unzipSync(Buffer.concat([...encodeNpz(arrays)])), { level }));
+      const expected = [
+        { name: 'file', lines: [long, 'b'] },
+        { name: 'größe', lines: ['c'] },
+      ];
+      expect(readNumpy(zip)).toEqual(expected);
+      const misreadOffsets = [...zip.keys()].filter((offset) => {
+        try {
+          return !isDeepStrictEqual(readNumpy(Buffer.from(zip.with(offset, zip[offset]! ^ 1))), expected);
+        } catch (error) {
+          return !(error instanceof SourceError);
+        }
+      });
+      expect(misreadOffsets).toEqual([]);
+    },
+  );
 
   it('can outnumber the maximum argument count of a function', () => {
     const bytes = [...encodeMat([named(new Array<string>(200_000).fill('a'))])].reduce(
