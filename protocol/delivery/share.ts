@@ -190,13 +190,22 @@ export const sharesFromText = (text: string): readonly [ParsedShare, ...ParsedSh
     const key = isIntact(parsed) ? shareSummary(parsed) : parsed;
     if (!distinctShares.has(key)) distinctShares.set(key, parsed);
   }
-  const [firstShare, ...otherShares] = distinctShares.values();
+  const shares = [...distinctShares.values()];
+  // The encoding of an email garbles an intact share, so an error in its source says nothing about the share.
+  const isEncoded = encodedEmailPattern.test(text) && (shares.length === 0 || !shares.every(isIntact));
+  const [firstShare, ...otherShares] = isEncoded
+    ? [...shares.filter(isIntact), new ShareError('share', encodedEmailMessage)]
+    : shares;
   const expected =
     text.length > inputCharsMax
       ? tooLongMessage
       : `expected a line that begins with ${sharePrefix}, or the words of a printed share`;
   return [firstShare ?? new ShareError('share', expected), ...otherShares];
 };
+
+const encodedEmailPattern = /^Content-Transfer-Encoding:\s*(?:quoted-printable|base64)/im;
+const encodedEmailMessage =
+  'this is a saved email: open it in a mail program, and copy the share or save its attachment';
 
 const tooLongMessage = `expected at most ${inputCharsMax} characters`;
 

@@ -16,3 +16,19 @@ test.each(['\n', '\r\n', '\r'])('a list of shares is read with the line end %j',
   for (const list of lists)
     expect(sharesFromText(list.replaceAll('\n', lineEnd))).toMatchObject(shares.map(({ index }) => ({ index })));
 });
+
+test('a saved email is named as such, and only a share outside an encoded email is called changed', async () => {
+  const [share] = await splitSecret(utf8('secret'), 3, 2, (length) => randomBytes(length));
+  const text = shareToText(share!);
+  const read = (encoding: string, body: string) =>
+    sharesFromText(`To: carol@example.com\r\nContent-Transfer-Encoding: ${encoding}\r\n\r\n${body}\r\n`);
+  const wrapped = (body: string) => body.replace(/.{70}/g, '$&=\r\n');
+  for (const parsed of [
+    read('quoted-printable', wrapped(text)),
+    read('Quoted-Printable', wrapped(shareToWords(share!)!.join(' '))),
+    read('base64', Buffer.from(text).toString('base64')),
+  ])
+    expect(parsed).toMatchObject([{ message: expect.stringContaining('this is a saved email') }]);
+  expect(read('7bit', text.slice(0, -20))).toMatchObject([{ message: expect.stringContaining('was changed') }]);
+  expect(read('quoted-printable', text)).toEqual([share]);
+});
