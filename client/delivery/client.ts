@@ -182,6 +182,9 @@ export class DeliveryClient {
       const message = { ...signedFields, backup_ids: [...backupIds], client_public_key };
       return { nonce: signedFields.nonce, reply: await this.#options.transport.requestBatch(message, limits) };
     });
+    // A backup ID authenticates a share only if the holder has supplied it. A server could invent a secret and its ID.
+    if ([...reply.shares, ...reply.refused].some(({ backup_id }) => !backupIds.includes(backup_id)))
+      throw new ServerUntrustedError('it names a backup that was not requested');
     const remainingIds = reply.refused.filter(({ code }) => code === 'BATCH_FULL').map(({ backup_id }) => backup_id);
     for (const { backup_id, code, message } of reply.refused)
       if (code !== 'BATCH_FULL') this.#log('warn', `${backup_id}: ${code}: ${message}`);
@@ -213,7 +216,7 @@ export class DeliveryClient {
 
   /**
    * Decrypts a reply that was received earlier, for example from a queue. The share is authentic regardless of the
-   * sender, because the backup ID is a digest of the shares.
+   * sender, because the backup ID is a digest of the shares. Pass the ID that you expect, never one from the reply.
    * @throws DecryptionError, ShareError, DeliveryKeyError
    */
   open(backupId: string, reply: ShareReply): ReceivedShare {

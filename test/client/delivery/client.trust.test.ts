@@ -1,7 +1,8 @@
 /** Each condition under which a holder trusts a validator's reply. */
 import { expect, test } from 'vitest';
+import type { CallLimits } from '../../../client/delivery/transport.ts';
 import { toBase64 } from '../../../protocol/bytes.ts';
-import type { ShareReply, ShareRequest } from '../../../protocol/delivery/verbs.ts';
+import type { BatchReply, BatchRequest, ShareReply, ShareRequest } from '../../../protocol/delivery/verbs.ts';
 import { adminId, nowMs, stranger } from '../../support/cluster/membership.ts';
 import { startValidator } from '../../support/delivery/memoryValidator.ts';
 import { verdictOf } from '../../support/verdict.ts';
@@ -82,4 +83,28 @@ test('a share that could not be saved is not confirmed', async () => {
     'disk full',
   );
   expect(server().records.findDeliveryForClient('alice', backupId)?.status).toBe('FAILED');
+});
+
+test('a batch yields no share under a backup ID that the server has chosen', async () => {
+  const { share, holder, transport, keyOf } = await startValidator();
+  const backupId = await share();
+  const requestedId = 'ab'.repeat(16);
+  const suggestions: BatchReply[] = [
+    { shares: [], refused: [{ backup_id: backupId, code: 'BATCH_FULL', message: 'request it again' }] },
+  ];
+  const requestBatch = async (message: BatchRequest, limits: CallLimits) =>
+    suggestions.pop() ?? transport.requestBatch(message, limits);
+  await expect(
+    holder('alice', { transport: { ...transport, requestBatch } }).requestAll([requestedId]),
+  ).rejects.toThrow('a backup that was not requested');
+  // This key lists no validators, so no signature ties a reply to its request.
+  const recordBatch = async (message: BatchRequest, limits: CallLimits) => {
+    suggestions.push(await transport.requestBatch(message, limits));
+    return suggestions[0]!;
+  };
+  await holder('alice', { transport: { ...transport, requestBatch: recordBatch } }).requestAll([backupId]);
+  const key = { ...keyOf('alice'), validators: [] };
+  await expect(
+    holder('alice', { key, transport: { ...transport, requestBatch } }).requestAll([requestedId]),
+  ).rejects.toThrow('a backup that was not requested');
 });
