@@ -95,6 +95,11 @@ export class JetStreamServers {
     return this.#check === undefined ? [] : [this.#check];
   }
 
+  /** Whether the latest attempt to observe the servers has found that all of them run 2.15 or later. */
+  get areServersCurrent(): boolean {
+    return this.#check !== undefined && this.#observation?.peers.canEvacuate === true;
+  }
+
   updateMembership(snapshot: Members): void {
     if (validatorSetId(snapshot) !== validatorSetId(this.#snapshot)) this.#check = pendingStorageCheck;
     this.#snapshot = snapshot;

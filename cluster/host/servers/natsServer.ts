@@ -56,7 +56,7 @@ export interface ManagedServer {
   /** Resolves with the exit reason when the server has exited. */
   readonly exited: Promise<ExitReason>;
   /** Applies a new configuration. Only the connections of removed users are closed. */
-  reload(config: ServerConfig): void;
+  reload(config: ServerConfig, areServersCurrent?: boolean): void;
   /** Returns undefined after the server has exited. */
   reloadStatus(): ReloadStatus | undefined;
   /** Sends SIGTERM, followed by SIGKILL after 5 s. Resolves when the server has exited. */
@@ -115,10 +115,11 @@ export const startNatsServer = async (options: ManagedServerOptions): Promise<Ma
       reloader = undefined;
     });
     const fixedSettings = describeFixedSettings(typeof config === 'string' ? {} : config);
-    const reload = (newConfig: ServerConfig): void => {
+    const reload = (newConfig: ServerConfig, areServersCurrent?: boolean): void => {
       // Skip the reload after an exit: a new server may be using the configuration file, and the PID may be reused.
       if (hasExited) return;
-      if (describeFixedSettings(newConfig) === fixedSettings) reloader?.scheduleReload({ ...newConfig, ...overrides });
+      if (describeFixedSettings(newConfig) === fixedSettings)
+        reloader?.scheduleReload({ ...newConfig, ...overrides }, areServersCurrent);
       else void serverProcess.stop();
     };
     return {

@@ -64,8 +64,8 @@ export class HostedServer {
     return this.#process;
   }
 
-  reload(): void {
-    this.#process?.reload(this.config);
+  reload(areServersCurrent?: boolean): void {
+    this.#process?.reload(this.config, areServersCurrent);
   }
 
   /** Erases the secret shares of this server's validator, which has been removed and has handed over its data. */
@@ -111,7 +111,7 @@ export class ServerHost {
 
   /** Each server compares the configuration that this membership requires with the one that it runs. */
   follow(membership: Snapshot): void {
-    for (const server of this.servers) server.reload();
+    for (const server of this.servers) server.reload(this.#storage?.areServersCurrent);
     this.#storage?.updateMembership(membership);
   }
 

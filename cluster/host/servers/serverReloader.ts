@@ -106,13 +106,18 @@ export class ServerReloader {
     this.#configText = typeof initialConfig === 'string' ? initialConfig : renderNatsConf(initialConfig);
   }
 
-  /** Schedules a reload. Of several changes in quick succession, only the last one is applied. */
-  scheduleReload(newConfig: ServerConfig): void {
+  /**
+   * Schedules a reload. Of several changes in quick succession, only the last one is applied.
+   * @param areServersCurrent whether all servers are known to run 2.15 or later, and so keep their subscriptions when a
+   * device is disconnected. One older server is enough to need every renewal, because its peers may renew its routes.
+   */
+  scheduleReload(newConfig: ServerConfig, areServersCurrent = false): void {
     const hasUser = (natsKey: string): boolean => newConfig.users.some((user) => user.natsKey === natsKey);
-    const hasRemovedUser = this.#config?.users.some(({ natsKey }) => !hasUser(natsKey)) === true;
+    const removedUsers = this.#config?.users.filter(({ natsKey }) => !hasUser(natsKey)) ?? [];
+    const mayLoseSubscriptions = removedUsers.some(({ role }) => role !== 'device' || !areServersCurrent);
     const hasNewSecret = this.#config?.routes?.secret !== newConfig.routes?.secret;
     const renewalIndex = routeRenewalIndex(newConfig);
-    this.#needsRouteRenewal ||= (hasRemovedUser || hasNewSecret) && renewalIndex !== undefined;
+    this.#needsRouteRenewal ||= (mayLoseSubscriptions || hasNewSecret) && renewalIndex !== undefined;
     this.#areRoutesDropped = false;
     this.#isScheduled ||= !isDeepStrictEqual(this.#config, newConfig);
     this.#config = newConfig;

@@ -25,6 +25,22 @@ it('after a user is removed, each server in turn drops its routes so that the ot
   ]);
 });
 
+it.each([
+  ['a device', 'device-2', '0', [true]],
+  ['a device together with the route secret', 'device-2', '1', [true, false, true]],
+  ['a validator', 'validator-3', '0', [true, false, true]],
+])('on current servers, removing %s drops the routes only if needed', async (_what, removed, digit, expected) => {
+  const clock = createVirtualClock();
+  const routes = { server: 'validator-1', port: 6222, secret: '0'.repeat(64), others: ['127.0.0.1:6223'] };
+  const config = { cluster: 'lab', users: clusterLogins(), routes };
+  const hasRoutes: boolean[] = [];
+  const reloads = new ServerReloader(clock, config, (text) => hasRoutes.push(text.includes('6223')) > 0);
+  const users = config.users.filter(({ name }) => name !== removed);
+  reloads.scheduleReload({ ...config, users, routes: { ...routes, secret: digit.repeat(64) } }, true);
+  await clock.advance(routeRecoveryMs(3));
+  expect(hasRoutes).toEqual(expected);
+});
+
 it('after the route secret changes, the routes are renewed once the refused ones have been retried', async () => {
   const clock = createVirtualClock();
   const routes = { server: 'validator-1', port: 6222, secret: '0'.repeat(64), others: ['127.0.0.1:6223'] };
