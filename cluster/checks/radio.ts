@@ -2,6 +2,7 @@
  * Checks that a node's radio delivers channel measurements, which the sampler actor collects in windows of frames.
  * Without them, keys are silently derived from public bits instead of the channel.
  */
+import { membersFact } from '../../actors/facts.ts';
 import { windowSpacingMs } from '../../actors/radio/schedule.ts';
 import { askVerb } from '../../bus/askVerb.ts';
 import { errorText } from '../../protocol/errors.ts';
@@ -64,8 +65,17 @@ export class RadioMonitor implements Monitor {
   }
 
   suspectsFault(): boolean {
-    const faults = [this.#noFramesFault, this.#unusableDataFault, this.#sinkFault, this.#sourceFault];
-    return faults.some(({ isPresent }) => isPresent);
+    return this.#faults.some(({ isPresent }) => isPresent);
+  }
+
+  get #faults(): readonly DebouncedFault[] {
+    return [
+      this.#noFramesFault,
+      this.#noWindowFramesFault,
+      this.#unusableDataFault,
+      this.#sinkFault,
+      this.#sourceFault,
+    ];
   }
 
   check(): HealthCheck {
@@ -79,6 +89,11 @@ export class RadioMonitor implements Monitor {
   }
 
   #evaluate(status: HardwareStatus): HealthCheck {
+    if (this.#node.system.facts.get(membersFact)?.all.every(({ role }) => role !== 'device')) {
+      // A device that is added later gets the full grace periods.
+      for (const fault of this.#faults) fault.observe(false);
+      return ok('the cluster has no device, so there is no channel to measure');
+    }
     const { epoch, peerFrames: frames = 0, reason, sinkProblem, sourceProblem, trouble: fault } = status;
     this.#lastFault = reason === null ? null : (fault ?? this.#lastFault);
     const hasNoFrames =

@@ -8,6 +8,7 @@ import { RadioMonitor } from '../../../cluster/checks/radio.ts';
 import { summarizeChecks } from '../../../cluster/status/health.ts';
 import type { AnyDefinition } from '../../../index.ts';
 import { anyDefinition } from '../../../runtime/core/definition/define.ts';
+import { SimulatedOperator } from '../../../simulation/operator.ts';
 import { startSimulatedCluster } from '../../support/cluster/tokens.ts';
 
 const unplugged = defineSampler(() => Promise.reject(Object.assign(new Error('no such device'), { code: 'ENOENT' })));
@@ -28,5 +29,19 @@ test.each([
   for (let probes = 0; probes < 5; probes++) {
     expect(summarizeChecks(checks())).toEqual([{ name: 'radios', status }]);
     await cluster.clock.advance(2_000);
+  }
+});
+
+test('a validator reports no radio failure while the cluster has no device', async () => {
+  const cluster = await startSimulatedCluster({ validators: 1, radio: () => 'sim:' }, 1);
+  const world = cluster.world('validator-1');
+  const bus = world.bus as BusCore;
+  const node = { world, system: cluster.system('validator-1'), askOwnNode: bus.askOwnNode.bind(bus) };
+  const { checks } = runMonitors([new RadioMonitor(node)], world.clock);
+  await cluster.clock.advance(10_000);
+  new SimulatedOperator(cluster).removeMember('device-1');
+  for (let probes = 0; probes < 20; probes++) {
+    await cluster.clock.advance(2_000);
+    expect(summarizeChecks(checks())).toEqual([{ name: 'radios', status: 'ok' }]);
   }
 });
