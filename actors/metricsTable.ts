@@ -74,6 +74,7 @@ export const nodeMetrics = {
   split_brain_total: counter('Times this node, as leader, detected another leader (split brain).'),
   synchronized: gauge('1 while this node is receiving beacons, otherwise 0.'),
   term: gauge('Election term of the last accepted beacon.'),
+  tokens_granted_total: counter('Manual grants of admission tokens that this validator issued or co-signed.'),
   tokens_issued_total: counter('Admission tokens issued by this validator.'),
   tokens_refused_total: counter('Admission tokens that were rejected.', {
     reason: '`expired`, `revoked`, `stale_view`, … (docs/identity.md)',

@@ -48,6 +48,22 @@ tests:
               summary: "The administrator's authorisation for site expires within 30 days, or has expired; run: isochron membership renew"
       - { eval_time: 11m, alertname: IsochronAuthorisationExpires, exp_alerts: [] }
 
+  # A token is granted by hand after 15 minutes, and again after 45 minutes.
+  - interval: 1m
+    input_series:
+      - { series: 'isochron_tokens_granted_total{cluster="site", instance="v1"}', values: "0x14 1x29 2x10" }
+      - { series: 'isochron_tokens_granted_total{cluster="site", instance="v2"}', values: "0x55" }
+    alert_rule_test:
+      - { eval_time: 14m, alertname: IsochronManualGrant, exp_alerts: [] }
+      - eval_time: 16m
+        alertname: IsochronManualGrant
+        exp_alerts: &granted
+          - exp_labels: { severity: warning, cluster: site, instance: v1 }
+            exp_annotations:
+              summary: "v1 has signed a token without a device's proof; if no operator ran isochron mat grant, revoke the validator that its log names in grant_signed"
+      - { eval_time: 30m, alertname: IsochronManualGrant, exp_alerts: [] }
+      - { eval_time: 46m, alertname: IsochronManualGrant, exp_alerts: *granted }
+
   # The first failure fires an alert, whether its counter started at 0 or was created by that failure.
   - interval: 15s
     input_series:

@@ -46,6 +46,15 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot issue tokens; isochron status shows the cause and the fix"
 
+      # A malicious validator's request for a fictitious device looks like `isochron mat grant` to its co-signers.
+      - alert: IsochronManualGrant
+        expr: |-
+          (increase(isochron_tokens_granted_total[10m]) and count_over_time(isochron_tokens_granted_total[1d] offset 10m)
+            or isochron_tokens_granted_total) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has signed a token without a device's proof; if no operator ran isochron mat grant, revoke the validator that its log names in grant_signed"
+
       # isochron_health is 0 for ok, 1 for unknown, 2 for warning and 3 for failed.
       - alert: IsochronLedgerStalled
         expr: max by (cluster) (isochron_health{component="ledger"}) == 3

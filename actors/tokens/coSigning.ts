@@ -39,8 +39,10 @@ export const prepareCommitments = async (
 const checkToken = async (world: NodeActorWorld, from: string, request: SignRequest): Promise<SigningItem> => {
   const mat = validateSignRequest(world, request);
   const { deviceMac, proof } = request;
-  if (proof === undefined) world.log.info('grant_signed', { from, matId: toHex(mat.matId) });
-  else await checkProof(world, { epoch: mat.epoch, devicePseudonym: toHex(mat.devicePseudonym), deviceMac, proof });
+  if (proof === undefined) {
+    world.log.info('grant_signed', { from, matId: toHex(mat.matId) });
+    world.metrics.count('tokens_granted_total');
+  } else await checkProof(world, { epoch: mat.epoch, devicePseudonym: toHex(mat.devicePseudonym), deviceMac, proof });
   return {
     commitments: request.commitments.map(commitmentFromJson),
     unsignedToken: tokenSignedBytes(mat, world.identity.cluster),

@@ -85,6 +85,7 @@ const issueToken = async (world: NodeActorWorld, caller: TokenCaller, request: T
   if (proof !== undefined) await checkProof(world, { ...request, proof });
   const token = await signToken(world, caller, request);
   world.metrics.count('tokens_issued_total');
+  if (proof === undefined) world.metrics.count('tokens_granted_total');
   countTokens(world, 'issued');
   const reply = buildTokenReply(token, world.facts.get(membersFact));
   const { device, devicePseudonym, matId, issuers } = recordIssuedToken(world, reply.mat);

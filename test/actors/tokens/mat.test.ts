@@ -134,6 +134,15 @@ describe('a token', () => {
     ]);
   });
 
+  test('is counted by each of its signers if an operator granted it', { tags: 'slow' }, async () => {
+    const cluster = await startSimulatedCluster({ validators: 3 });
+    const grantsOf = (node: string) => cluster.metrics(node).find(({ name }) => name === 'tokens_granted_total')?.value;
+    await askAsDevice(cluster, await derivedWith(cluster, first));
+    const { issuers } = (await grant(cluster, first)).mat;
+    expect(issuers).toHaveLength(2);
+    for (const node of [first, second, third]) expect(grantsOf(node) ?? 0).toBe(issuers.includes(node) ? 1 : 0);
+  });
+
   test('is granted for the current epoch by default, even just after the epoch has begun', {
     tags: 'slow',
   }, async () => {
