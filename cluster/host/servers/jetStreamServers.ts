@@ -95,9 +95,9 @@ export class JetStreamServers {
     return this.#check === undefined ? [] : [this.#check];
   }
 
-  /** Whether the latest attempt to observe the servers has found that all of them run 2.15 or later. */
+  /** Whether all servers ran 2.15 or later when they were last observed. */
   get areServersCurrent(): boolean {
-    return this.#check !== undefined && this.#observation?.peers.canEvacuate === true;
+    return this.#observation?.peers.canEvacuate === true;
   }
 
   updateMembership(snapshot: Members): void {
