@@ -93,7 +93,7 @@ export const maintenanceCommands = [
     examples: {
       'isochron backup /media/stick/site.backup --dir site': 'back up a cluster after a membership change',
       'isochron backup orders.backup --from shop.db': 'back up the state and history of all keyed actors',
-      'isochron backup meters.backup --from site': "back up the keyed actors of a cluster's application",
+      'isochron backup meters.backup --from validator-1': "back up a cluster's keyed actors, on a validator's machine",
     },
   },
   {

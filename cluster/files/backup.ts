@@ -83,7 +83,7 @@ export type Backup = z.infer<typeof backupSchema>;
 
 /** Matches excluded files: generated files, data that is resynced from other nodes, and undelivered secrets. */
 const isExcluded = (file: string): boolean =>
-  /^(logs|spare|jetstream[^/]*|\.isochron-change.*|last-backup\.json|restored\.json|crashes\.json|keys\/dealings)$/.test(
+  /^(logs|spare|jetstream[^/]*|\.isochron-change.*|(last-|membership\.)backup\.json|restored\.json|crashes\.json|keys\/dealings)$/.test(
     file,
   ) || /^nodes\/[^/]+\/(backups|jetstream[^/]*|nats\.conf|crashes\.json|[^/]*\.sqlite[^/]*|[^/]*\.new)$/.test(file);
 

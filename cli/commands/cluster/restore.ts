@@ -1,7 +1,7 @@
 /** `isochron restore` restores a cluster directory or keyed actors from a file written by `isochron backup`. */
 
 import { existsSync } from 'node:fs';
-import { basename, extname, resolve, sep } from 'node:path';
+import { basename, extname, join, resolve, sep } from 'node:path';
 import { BusDeniedError } from '../../../bus/errors.ts';
 import { withoutCredentials } from '../../../bus/nats/servers.ts';
 import { UsageError } from '../../../cluster/errors.ts';
@@ -17,6 +17,7 @@ import {
 import { nodePaths } from '../../../cluster/files/nodeFiles.ts';
 import { recordUnconfirmedRestore } from '../../../cluster/files/restoreRecord.ts';
 import { unsealNode } from '../../../cluster/files/unsealNode.ts';
+import { jsonText, readableFile, writeFileAtomic } from '../../../cluster/files/write.ts';
 import { commandFor } from '../../../cluster/findCluster.ts';
 import {
   isConfirmedByNodes,
@@ -62,10 +63,13 @@ export const restore = async (context: Context, args: Arguments<'restore'>): Pro
   });
   const dir = resolve(cwd, args.to ?? basename(archive.dir));
   const files = restoreBackup(file, archive, dir);
-  const restoredSnapshot = readClusterMembership(files).snapshot;
+  const { envelope, snapshot: restoredSnapshot } = readClusterMembership(files);
   const hasEncryptedKeys = existsSync(clusterPaths(files.dir).sealed);
   const membership = hasEncryptedKeys ? undefined : await fetchCurrentMembership(context, files);
   const isNewer = membership?.connection !== undefined && saveNewestMembership(membership);
+  // The newer membership may be a thief's, whose changes only a hand-over with the earlier one can undo.
+  if (isNewer || membership === undefined)
+    writeFileAtomic(readableFile(join(files.dir, 'membership.backup.json'), jsonText(envelope)));
   const { snapshot } = membership?.currentMembership ?? { snapshot: restoredSnapshot };
   const isClusterReachable = membership !== undefined && (await isConfirmedByNodes(membership));
   if (!isClusterReachable) recordUnconfirmedRestore(files.dir, snapshot);
