@@ -286,7 +286,7 @@ export const membershipCommands = [
     name: 'enrol',
     summary: 'enrol a fleet of devices by MAC address and public key',
     description:
-      'Each line of the file contains a MAC address and an X25519 public key in hex. Empty lines and lines that start with # are ignored. Enrolled devices can get keys at once. Enrolling a device again replaces its key, and revokes the keys and tokens of the previous one. An unreachable validator catches up when it reconnects. Exits 1 if a device was rejected or no validator could be reached.',
+      'Each line of the file contains a MAC address and an X25519 public key in hex. Blank lines, headings and lines that start with # are skipped, and any other line without one MAC address is an error. Enrolled devices can get keys at once. Enrolling a device again replaces its key, and revokes the keys and tokens of the previous one. An unreachable validator catches up when it reconnects. Exits 1 if a device was rejected or no validator could be reached.',
     json: '{devices, validators, failed, refused}',
     args: [
       {
