@@ -11,6 +11,9 @@ export type ComponentName = (typeof componentNames)[number];
 export const componentStatuses = ['ok', 'unknown', 'warning', 'failed'] as const;
 export type ComponentStatus = (typeof componentStatuses)[number];
 
+/** Stands for the version of a node that responds without reporting one. */
+export const unreportedVersion = '0.11 or earlier';
+
 const statusSchema = z.enum(componentStatuses);
 
 const fixSchema = z.object({
@@ -50,6 +53,7 @@ export const healthCheckSchema = z.object({
     .int()
     .optional()
     .describe("The rank for which `replace` has prepared the validator's directory, or 0 for any other directory."),
+  version: z.string().optional().describe('The version of Isochron that the node runs.'),
   needsAdministrator: z.boolean().optional().describe('Whether the fix is a due membership change.'),
   revokedMember: z.string().optional().describe('A listed member whose revocation a rebuilt cluster has inherited.'),
   needsRecovery: z.boolean().optional().describe('Whether the ledger is waiting for an administrator.'),
@@ -109,6 +113,7 @@ const healthReportSchema = z.object({
   components: z.array(componentSchema),
   settling: z.boolean().describe('Whether any check is still pending, for example because a node has just started.'),
   tolerance: toleranceSchema.optional(),
+  versions: z.record(z.string(), namesSchema).optional().describe('The nodes by their version of Isochron.'),
 });
 export type HealthReport = z.infer<typeof healthReportSchema>;
 

@@ -14,13 +14,14 @@ import { type DeriveRequest, hasMeasurement, type KeyRequest } from '../../proto
 import { pollUntil } from '../../timing/waiting.ts';
 import { clockFact, clusterNow, keyValidityPeriod } from '../facts.ts';
 import { links } from '../radio/links.ts';
+import { tokenRules } from '../tokens/tokenRules.ts';
 import type { NodeActorWorld } from '../world.ts';
 import { type KeyMaterial, keyring } from './keyring.ts';
 
-type ConfigWorld = Pick<NodeActorWorld, 'config'>;
+type ConfigWorld = Pick<NodeActorWorld, 'config' | 'facts'>;
 
-const isChannelAllowed = ({ config }: ConfigWorld, channel: KeyMaterial['channel']): boolean =>
-  channel !== 'test' || config.parameters.onlyMeasuredKeys !== true;
+const isChannelAllowed = (world: ConfigWorld, channel: KeyMaterial['channel']): boolean =>
+  channel !== 'test' || tokenRules(world).onlyMeasuredKeys !== true;
 
 /** @throws MEASUREMENT_REQUIRED if the keys have no measurement and the cluster requires one */
 export const assertChannelAllowed = (

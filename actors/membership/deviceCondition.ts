@@ -44,6 +44,7 @@ const readCondition = (world: NodeActorWorld): DeviceCondition => {
     components: [...optionalCheckNames].filter((name) => checks.some((check) => check.name === name)),
     offsetMs: Math.round(nowMs - world.clock.now()),
     roundTripMs: Math.ceil(clock?.rttMs ?? 0),
+    version: checks.find((check) => check.version)?.version,
   };
 };
 

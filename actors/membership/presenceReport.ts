@@ -1,5 +1,6 @@
 /** Reports which members are online: a validator from its peer table, and a device from its last check-in. */
 import { toHex } from '../../protocol/bytes.ts';
+import { unreportedVersion } from '../../protocol/health.ts';
 import { slowRoundTripMs } from '../../protocol/intervals.ts';
 import type { PeerStatusReport, PresenceStatus } from '../../protocol/membership/verbs.ts';
 import { clusterNow, membersFact } from '../facts.ts';
@@ -22,15 +23,21 @@ export const validatorPresenceReport = (world: NodeActorWorld, isBrief: boolean)
   const hash = world.facts.get(membersFact)?.hash;
   if (!isBrief || hash === undefined) return { atMs, members };
   const ownOffsetMs = clusterNow(world) - atMs;
+  // The median is the version of the majority, if there is one. A fleet often lags behind its validators.
+  const versions = members
+    .flatMap(({ condition }) => (condition ? (condition.version ?? unreportedVersion) : []))
+    .sort();
+  const version = versions[Math.floor(versions.length / 2)];
   const isOmitted = ({ condition, roundTripMs = 0 }: PeerStatusReport): boolean =>
     condition?.isHealthy === true &&
+    (condition.version ?? unreportedVersion) === version &&
     roundTripMs < slowRoundTripMs &&
     Math.abs(condition.offsetMs - ownOffsetMs) <= clockOffsetToleranceMs;
   const components = new Set(members.filter(isOmitted).flatMap(({ condition }) => condition?.components ?? []));
   return {
     atMs,
     members: members.filter((member) => !isOmitted(member)),
-    omitted: { membership: toHex(hash), components: [...components] },
+    omitted: { membership: toHex(hash), components: [...components], version },
   };
 };
 

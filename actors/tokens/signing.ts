@@ -17,6 +17,7 @@ import { assertEpochTolerated, clusterNow, epochTiming, membersFact } from '../f
 import { perIncarnation } from '../perIncarnation.ts';
 import type { NodeActorWorld } from '../world.ts';
 import { PendingRequests } from './pendingRequests.ts';
+import { tokenRules } from './tokenRules.ts';
 
 /** This validator has no share of the group key. */
 export class NoShareError extends IsochronError {
@@ -63,7 +64,8 @@ export const newToken = (
   request: TokenRequest,
   issuers: readonly Uint8Array[],
 ): MatFields => {
-  const { epochTolerance, matRegion, matTtlMs } = world.config.parameters;
+  const { epochTolerance } = world.config.parameters;
+  const { matRegion, matTtlMs } = tokenRules(world);
   const issuedAtMs = Math.floor(clusterNow(world));
   const lastValidMs = epochStart(request.epoch + epochTolerance + 1, epochTiming(world)) - 1;
   return {
@@ -87,7 +89,8 @@ export const newToken = (
 export const validateSignRequest = (world: NodeActorWorld, { token, commitments }: SignRequest): Mat => {
   const mat = decodeToken(fromBase64(token));
   if (mat === undefined) throw new UnsignableError('token');
-  const { beaconFreshnessMs, matRegion, matTtlMs } = world.config.parameters;
+  const { beaconFreshnessMs } = world.config.parameters;
+  const { matRegion, matTtlMs } = tokenRules(world);
   const members = world.facts.get(membersFact);
   const areIssuersValidators = mat.issuers.every((mac) => members?.byMac(mac)?.role === 'validator');
   const ownMac = toHex(world.identity.mac);

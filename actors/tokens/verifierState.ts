@@ -16,6 +16,7 @@ import type { NodeActorWorld } from '../world.ts';
 import { unconfirmedMs } from './confirmations.ts';
 import { acceptedGroupKeys } from './groupKeys.ts';
 import { revocations } from './revocations.ts';
+import { tokenRules } from './tokenRules.ts';
 
 /** Identifies the lifetime of the revocations in memory, within which their version only grows. */
 const runId = memo('revocations.run', ({ random }: Pick<NodeActorWorld, 'random'>) => toHex(random.bytes(8)));
@@ -49,8 +50,8 @@ export const readVerifierState = (world: NodeActorWorld, request: VerifierStateR
     genesisMs: config.genesisMs,
     epochDurationMs: config.parameters.epochDurationMs,
     epochTolerance: config.parameters.epochTolerance,
-    ttlMs: config.parameters.matTtlMs,
-    region: config.parameters.matRegion,
+    ttlMs: tokenRules(world).matTtlMs,
+    region: tokenRules(world).matRegion,
     groupKeys: keys.map((key) => toHex(key)),
     threshold,
     validatorMacs: members.validators.map(({ mac }) => toHex(mac)),

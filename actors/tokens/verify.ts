@@ -8,6 +8,7 @@ import { acceptedEpochs, clusterNow, currentEpoch, membersFact, revocationsStale
 import type { NodeActorWorld } from '../world.ts';
 import { acceptedGroupKeys, peerVerificationEndEpoch } from './groupKeys.ts';
 import { revocations } from './revocations.ts';
+import { tokenRules } from './tokenRules.ts';
 
 type VerifyWorld = Pick<NodeActorWorld, 'clock' | 'config' | 'facts' | 'identity' | 'memory' | 'store'>;
 
@@ -24,7 +25,7 @@ export const verifyToken = (world: VerifyWorld, token: Uint8Array): MatReason =>
     threshold,
     nowMs: clusterNow(world),
     toleratedEpochs: acceptedEpochs(world),
-    region: world.config.parameters.matRegion,
+    region: tokenRules(world).matRegion,
     isRevoked: (mat) => revocations.of(world).inMemory.covers(mat),
     isStale: world.facts.get(revocationsStaleFact) ?? true,
   });

@@ -106,7 +106,7 @@ const membershipSubcommands = [
   {
     name: 'renew',
     summary: 'extend the membership expiry date, and sign changed parameters',
-    description: `Re-signs the current membership with the parameters in isochron.json, which nodes apply when they restart. If keys/system.nk is present, it also renews the administrator authorisation for a year. ${confirmationNote}`,
+    description: `Re-signs the current membership with the parameters that were edited in isochron.json, which the nodes then apply by themselves. If keys/system.nk is present, it also renews the administrator authorisation for a year. ${confirmationNote}`,
     json: changeJsonHelp,
     options: signingOptions,
     examples: { 'isochron membership renew': 'renew the membership before it expires' },

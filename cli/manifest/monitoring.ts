@@ -176,7 +176,7 @@ export const monitoringCommands = [
     summary: 'show the health of a cluster, application, node or actor',
     description:
       'Shows the status of each component, and the cause and fix of each problem. Exits 0 if the target is active, 3 if it is not, and 4 if it does not exist.\n\nA node or actor is active while it is running and responding. The cluster is active while at least one node is synchronized with a leader. It is healthy when all nodes agree and are ready, and no component has a problem.\n\nAn actor that keeps crashing, is blocked, is down or has lost data counts as a problem. Recent restarts and stored dead letters are warnings. An application has no member list, so a process that has crashed or is frozen is simply not listed. To monitor a particular process, pass its name.\n\nIn a node directory, the command shows the cluster as that node sees it. It also looks for unresponsive nodes on the other servers, to distinguish a network partition from a machine that is down.',
-    json: '{cluster, health, active, head, term, leadsMs, epoch, nodes, answering, synchronized, problems, components, storage, healthUrl, …} for the cluster; {programs, problems, warnings, actors, storage} for applications; {id, active, problems, warnings, …}, as in ps, for a node or actor',
+    json: '{cluster, health, active, head, term, leadsMs, epoch, nodes, answering, synchronized, versions, problems, components, storage, healthUrl, …} for the cluster; {programs, problems, warnings, actors, storage} for applications; {id, active, problems, warnings, …}, as in ps, for a node or actor',
     args: [optionalIdArgument],
     options: [{ name: 'check', summary: 'exit 3 if there is any problem' }, monitorOption],
     examples: {

@@ -153,7 +153,7 @@ const readBuiltInFiles = async (dir: string, configOverride: NodeConfigJson | un
   return {
     dir: resolvedDir,
     config,
-    parameters: withFileErrors(paths.membership, () => startupParameters(config, snapshot.settings)),
+    parameters: startupParameters(config, snapshot.settings),
     member,
     snapshot,
     envelope,

@@ -154,7 +154,7 @@ export const runNodeChecks = (
   const commonChecks = [
     checkTree(tree),
     ...checkCrashLoops(tree),
-    { ...checkMember(system, members), ...(installation && { installedRank: installation.rank ?? 0 }) },
+    { ...checkMember(system, members), version, ...(installation && { installedRank: installation.rank ?? 0 }) },
     ...checkMembershipExpiry(system),
     ...checkDuplicateNames(system),
     ...checkStoppedActors(world, system),

@@ -11,7 +11,7 @@ export const watchdogFd = 4;
 /** The exit code of a node whose parent has exited. */
 const orphanedExitCode = 1;
 
-interface ParentLink {
+export interface ParentLink {
   /** False if a user or systemd started the node. */
   readonly isPresent: boolean;
   /** The watchdog options, which are empty without a parent. */

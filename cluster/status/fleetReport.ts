@@ -1,5 +1,6 @@
 /** A validator's report on the other nodes, from which a cluster view describes devices without querying them. */
 import { askVerb, type RequestSender } from '../../bus/askVerb.ts';
+import { unreportedVersion } from '../../protocol/health.ts';
 import type { PeerStatusReport, PresenceStatus } from '../../protocol/membership/verbs.ts';
 import type { NodeView, TimedEpoch } from './view.ts';
 
@@ -45,7 +46,7 @@ export class FleetReport {
     device: string,
     validators: readonly NodeView[],
     epoch: TimedEpoch,
-  ): Pick<NodeView, 'aheadMs' | 'epoch' | 'passingChecks'> {
+  ): Pick<NodeView, 'aheadMs' | 'epoch' | 'passingChecks' | 'version'> {
     const condition = this.#listed.get(device)?.condition;
     const observer = validators.find(({ name }) => name === this.#observer);
     const differenceMs = condition && observer?.epoch ? observer.epoch.offsetMs - condition.offsetMs : 0;
@@ -53,6 +54,8 @@ export class FleetReport {
       epoch,
       aheadMs: observer?.aheadMs === undefined ? undefined : observer.aheadMs + differenceMs,
       passingChecks: (condition ?? this.#omitted)?.components ?? [],
+      // A validator of version 0.11 does not pass on the devices' versions.
+      version: this.#omitted?.version && ((condition ?? this.#omitted).version ?? unreportedVersion),
     };
   }
 }

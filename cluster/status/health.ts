@@ -19,6 +19,7 @@ import {
   type HealthCheck,
   type HealthReport,
   isCoreComponent,
+  unreportedVersion,
 } from '../../protocol/health.ts';
 import { crashLoopsOf } from '../../protocol/supervisor/problems.ts';
 import type { TreeNode } from '../../protocol/supervisor/verbs.ts';
@@ -399,6 +400,17 @@ const healthEvaluators: Readonly<
   application: applicationHealth,
 };
 
+const groupByVersion = (nodes: readonly NodeView[]): HealthReport['versions'] => {
+  const namesByVersion = new Map<string, string[]>();
+  for (const { name, tree, version: relayedVersion = 'unknown' } of nodes) {
+    const version = tree?.checks
+      ? (tree.checks.find((check) => check.version)?.version ?? unreportedVersion)
+      : relayedVersion;
+    namesByVersion.set(version, [...(namesByVersion.get(version) ?? []), name]);
+  }
+  return Object.fromEntries(namesByVersion);
+};
+
 /**
  * Evaluates every component, and rates the cluster as healthy, degraded or down. `head` in the report is the leader.
  * @param includeErrorCodes whether causes include bus error codes
@@ -426,6 +438,7 @@ export const healthReportOf = (view: ClusterView, includeErrorCodes = true): Hea
     problems: components.flatMap(({ findings }) => findings.map(({ cause }) => cause)),
     components,
     settling: componentNames.some((name) => collectReports(view, name).some(({ status }) => status === 'unknown')),
+    versions: groupByVersion(nodes),
     tolerance: toleranceOf({
       validatorCount: listValidators(view).length,
       responding: listValidators(view).flatMap((node) => (isResponding(node) ? node.name : [])),

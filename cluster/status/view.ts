@@ -53,6 +53,8 @@ export interface NodeView {
   readonly otherMembershipSeq?: number | undefined;
   /** The optional checks that a healthy device passes. It is set if a validator has reported on the device's behalf. */
   readonly passingChecks?: readonly string[] | undefined;
+  /** The version that a validator has reported on a device's behalf. */
+  readonly version?: string | undefined;
   /** The failure of a request to the node, or undefined if it replied to every request. */
   readonly trouble: RequestFailure | undefined;
 }

@@ -30,8 +30,16 @@ const sharedParameterNames = (Object.keys(parametersSchema.shape) as ParameterNa
   (name) => !machineParameterNames.includes(name),
 );
 
-/** The shared parameters that a node reads only when it starts. */
+/** The shared parameters that a node reads from its own file, until they are binding. */
 export const startupParameterNames = sharedParameterNames.filter((name) => name !== 'onlySealedSecrets');
+
+const tokenRuleNames = ['matRegion', 'matTtlMs', 'onlyMeasuredKeys'] as const;
+export type TokenRules = Pick<Parameters, (typeof tokenRuleNames)[number]>;
+
+/** The shared parameters that a node applies only when it starts. */
+export const restartParameterNames = startupParameterNames.filter(
+  (name) => !tokenRuleNames.some((rule) => rule === name),
+);
 
 export const pickParameters = (values: Readonly<Record<string, unknown>>, names: readonly string[]) =>
   Object.fromEntries(Object.entries(values).filter(([name]) => names.includes(name)));
@@ -61,11 +69,18 @@ export const canStartWith = ({ preset, parameters }: ParameterSource, epochDurat
   }
 };
 
-/** Returns the parameters with which a node starts. */
-export const startupParameters = (file: ParameterSource, settings: Settings | undefined): Parameters => {
-  const { preset, parameters } = signedSource(file, settings?.hasBindingParameters ? settings : undefined);
-  return parseParameters(preset, parameters);
+/** Returns the signed parameters, or undefined if they are not binding or not valid. */
+export const bindingParameters = (file: ParameterSource, settings: Settings | undefined): Parameters | undefined => {
+  const signed = signedSource(file, settings);
+  const isUsable =
+    settings?.hasBindingParameters &&
+    canStartWith(signed, applyOverrides(file.preset, file.parameters).epochDurationMs);
+  return isUsable ? parseParameters(signed.preset, signed.parameters) : undefined;
 };
+
+/** Returns the parameters with which a node starts. It starts despite invalid signed ones, to receive their correction. */
+export const startupParameters = (file: ParameterSource, settings: Settings | undefined): Parameters =>
+  bindingParameters(file, settings) ?? parseParameters(file.preset, file.parameters);
 
 /** Sorts the fields of a nested parameter, whose order in a file means nothing. */
 const canonicalText = (value: unknown): string | undefined =>

@@ -120,6 +120,7 @@ const conditionSchema = z.object({
   components: z.array(z.string().max(32)).max(8).describe('The health checks of its optional components.'),
   offsetMs: z.int().describe('Its cluster clock minus its system clock.'),
   roundTripMs: z.int().describe('The round-trip time of its clock calibrations, or 0 if it has none.'),
+  version: z.string().max(64).optional().describe('Its version of Isochron.'),
 });
 /** What the validators remember about a device, so that nobody has to poll it. */
 export type DeviceCondition = z.infer<typeof conditionSchema>;
@@ -163,6 +164,7 @@ const presenceStatusSchema = z.object({
     .object({
       membership: hex(32).describe('The hash of the membership that lists these devices.'),
       components: z.array(z.string()).describe('The health checks of their optional components.'),
+      version: z.string().optional().describe('Their version of Isochron.'),
     })
     .optional()
     .describe('Describes the devices that a `brief` reply leaves out.'),

@@ -6,12 +6,11 @@
 import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { membersFact } from '../../../actors/facts.ts';
-import { currentSnapshot } from '../../../actors/membership/currentSnapshot.ts';
 import { createNode } from '../../../actors/node.ts';
 import { splitServerUrls, withoutCredentials } from '../../../bus/nats/servers.ts';
 import { ApplicationMonitor, brokenModuleMonitor } from '../../../cluster/checks/application.ts';
 import { type MonitoredNode, runMonitors } from '../../../cluster/checks/monitor.ts';
-import { checkParameters } from '../../../cluster/checks/parameters.ts';
+import { ParameterFollower } from '../../../cluster/checks/parameters.ts';
 import { RadioMonitor } from '../../../cluster/checks/radio.ts';
 import { FileError, messageOf } from '../../../cluster/errors.ts';
 import { clusterPaths, isClusterDir } from '../../../cluster/files/clusterFiles.ts';
@@ -28,7 +27,7 @@ import {
   runNodeChecks,
   serveNodeHealth,
 } from '../../../cluster/host/nodeHealth.ts';
-import { connectToParent } from '../../../cluster/host/parentLink.ts';
+import { connectToParent, type ParentLink } from '../../../cluster/host/parentLink.ts';
 import type { OwnServer } from '../../../cluster/host/servers/ownServer.ts';
 import { releaseYoungGeneration } from '../../../cluster/host/youngGeneration.ts';
 import { followCertificates, installNewerCa } from '../../../cluster/membership/certificateUpdates.ts';
@@ -64,8 +63,9 @@ import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import { FolderSync } from './nodeFolder.ts';
 import { warnAboutUnsignedParameters } from './unsignedParameters.ts';
 
-/** Restarts the node in this process whenever its identity changes, because it may have no service manager. */
+/** Restarts the node in this process for a new identity or new parameters, because it may have no service manager. */
 export const run = async (context: Context, args: Arguments<'node'>): Promise<ExitCode | undefined> => {
+  const parent = connectToParent(context.env);
   for (;;) {
     const stop = new AbortController();
     const stopNode = (): void => stop.abort(context.signal.reason);
@@ -76,11 +76,13 @@ export const run = async (context: Context, args: Arguments<'node'>): Promise<Ex
       cleanups.push(cleanup);
       context.onExit(() => (cleanups.includes(cleanup) ? cleanup() : undefined));
     };
-    const exitCode = await runNode({ ...context, signal: stop.signal, onExit }, args, stopNode);
-    if (context.signal.aborted || !stop.signal.aborted || exitCode !== exitCodes.ok) return exitCode;
+    const exitCode = await runNode({ ...context, signal: stop.signal, onExit }, args, parent, stopNode);
+    // `isochron up` starts a new process, whose watchdog it monitors.
+    if (parent.isPresent || context.signal.aborted || !stop.signal.aborted || exitCode !== exitCodes.ok)
+      return exitCode;
     // Stopping closes the sockets that systemd has passed, and only a new process receives them again.
     if (inheritedFds(context.env).length > 0) {
-      context.output.message('exiting, so that systemd restarts this node with its new identity');
+      context.output.message('exiting, so that systemd restarts this node with its new membership');
       return exitCodes.unavailable;
     }
     context.signal.removeEventListener('abort', stopNode);
@@ -88,9 +90,13 @@ export const run = async (context: Context, args: Arguments<'node'>): Promise<Ex
   }
 };
 
-const runNode = async (context: Context, args: Arguments<'node'>, restart: () => void): Promise<ExitCode> => {
+const runNode = async (
+  context: Context,
+  args: Arguments<'node'>,
+  parent: ParentLink,
+  stopNode: () => void,
+): Promise<ExitCode> => {
   const { clock, cwd, env, signal } = context;
-  const parent = connectToParent(env);
   const dir = resolve(cwd, args.dir);
   rejectClusterDir(dir);
   await waitForMembership(dir, context, args);
@@ -112,15 +118,15 @@ const runNode = async (context: Context, args: Arguments<'node'>, restart: () =>
   const { cluster, delivery: ports, name, role } = files.config;
   const watchdog = startWatchdog({ clock, log, name, ...parent.watch });
   context.onExit(watchdog.stop);
-  const system = await createActors(files, nodeRuntime, context, exitCode.resolve);
+  let isRestarting = false;
+  const restart = (): void => {
+    isRestarting = true;
+    stopNode();
+  };
+  const system = await createActors(files, nodeRuntime, context, { exitWith: exitCode.resolve, restart });
   signal.addEventListener('abort', () => void drainAndStop(world, system), { once: true });
   // `isochron up` restarts its nodes itself.
-  let isRestarting = false;
-  if (!parent.isPresent)
-    followOwnEntry(files, { log, serverUrl: nodeRuntime.server?.url, system }, () => {
-      isRestarting = true;
-      restart();
-    });
+  if (!parent.isPresent) followOwnEntry(files, { log, serverUrl: nodeRuntime.server?.url, system }, restart);
   context.onExit(await serveNode({ files, world, system, askOwnNode, env }));
   if (ports !== undefined) {
     const { serveDelivery } = await import('../../../cluster/delivery/serve.ts');
@@ -178,7 +184,7 @@ const createActors = async (
   files: Awaited<ReturnType<typeof readFilesToStart>>,
   nodeRuntime: NodeRuntime,
   { clock, onExit, signal }: Context,
-  exitWith: (code: ExitCode) => void,
+  { exitWith, restart }: { readonly exitWith: (code: ExitCode) => void; readonly restart: () => void },
 ): Promise<System> => {
   const { askOwnNode, config, health, onQuorumRegained, reconnect, server, urls, world } = nodeRuntime;
   const { role } = config;
@@ -191,7 +197,7 @@ const createActors = async (
   const monitors: ReturnType<typeof runMonitors>[] = [];
   const checks = (): readonly HealthCheck[] => [
     ...runNodeChecks(world, system, { dir: files.dir, installation: files.installation, server }),
-    ...checkParameters(files, (currentSnapshot(system) ?? files).snapshot.settings),
+    ...parameterFollower.checks(),
     ...monitors.flatMap((monitor) => monitor.checks()),
     ...(server?.checks() ?? []),
     ...nodeRuntime.folderSync.checks(),
@@ -212,6 +218,7 @@ const createActors = async (
       exitWith(signal.aborted ? exitCodes.ok : exitCodes.failure);
     },
   });
+  const parameterFollower = new ParameterFollower({ files, world, system, checks, restart, signal });
   monitors.push(...(await startMonitors({ ...nodeRuntime, system }, files, server)));
   for (const { close } of monitors) onExit(close);
   serveCounters(world);

@@ -30,7 +30,7 @@ import {
   validatorsOnlyText,
 } from '../../../cluster/status/storage.ts';
 import { copiesText, failuresText, unknownTolerance } from '../../../cluster/status/tolerance.ts';
-import { type ClusterView, isTruncated } from '../../../cluster/status/view.ts';
+import { type ClusterView, formatNameList, isTruncated } from '../../../cluster/status/view.ts';
 import { isApplication, targetOf } from '../../../cluster/target.ts';
 import type { ComponentStatus, HealthReport } from '../../../protocol/health.ts';
 import { roundOf } from '../../../protocol/messages.ts';
@@ -282,6 +282,9 @@ const showReport = (
       ),
       labelledLine('epoch', epoch === null ? 'unknown' : `${epoch}, ${Math.floor((phase ?? 0) * 100)} % through`),
       labelledLine('synchronized', `${report.synchronized} of ${report.nodes} nodes`),
+      ...Object.entries(report.versions ?? {}).map(([version, names]) =>
+        labelledLine('version', `${plain(version)} on ${formatNameList(names)}`),
+      ),
       ...(healthUrl === null ? [] : [labelledLine('probes', `${plain(healthUrl)}/readyz, /livez, /metrics`)]),
       ...components.map(({ name, status, detail }) =>
         labelledLine(name, `${paint(statusColours[status], status)}${detail === '' ? '' : `: ${plain(detail)}`}`),

@@ -20,7 +20,7 @@ export const warnAboutUnsignedParameters = (
   const values = names.map((name) => `${name}=${JSON.stringify(signed[name])}`).join(', ');
   if (names.length > 0)
     output.warn(
-      `the nodes use the signed ${values}, and ignore the values in ${clusterPaths(dir).config}. To sign the parameters of the cluster directory, run isochron membership renew there, and then restart the nodes`,
+      `the nodes use the signed ${values}, and ignore the values in ${clusterPaths(dir).config}. To sign the parameters of the cluster directory, run isochron membership renew there`,
     );
   return names;
 };

@@ -28,7 +28,7 @@ type Values = Readonly<Record<string, unknown>>;
 export interface ParameterPlan {
   /** What will be signed, and the values that it replaces. */
   readonly lines: readonly string[];
-  /** What the operator must do afterwards or, without `sign`, beforehand. */
+  /** What the operator must do before the parameters can be signed. */
   readonly next: readonly string[];
   /** Prepares the membership, without writing anything. */
   readonly sign?: () => SignedMembership;
@@ -131,12 +131,5 @@ export const planParameters = async (context: Context, membership: Membership): 
     // Otherwise the next `membership renew` would revert the validators' values.
     return { ...signed, drafts: [...signed.drafts, readableFile(paths.config, jsonText(files.config))] };
   };
-  const outdatedNames = [...valuesByNode].flatMap(([name, values]) =>
-    membership.connection && differingParameters(files.parameters, values, startupParameterNames).length > 0
-      ? name
-      : [],
-  );
-  const next =
-    outdatedNames.length === 0 ? [] : [`restart ${outdatedNames.join(', ')}, one at a time, to apply the parameters`];
-  return { lines, next, sign };
+  return { lines, next: [], sign };
 };

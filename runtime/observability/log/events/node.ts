@@ -97,6 +97,7 @@ export const identityEvents = {
     fields: ['reason', 'error'],
   }),
   identity_changed: info('the node restarts, because membership <seq> gives it a new rank or MAC address'),
+  parameters_changed: info('the node restarts, because its membership has new values of the parameters <names>'),
   identity_not_stored: error(
     'the node cannot store its new rank or MAC address; fix the cause and restart it: <reason>',
   ),
