@@ -9,6 +9,7 @@ import Database from 'libsql';
 import { beforeEach, expect, test } from 'vitest';
 import { connectClient } from '../../client/index.ts';
 import { findFreeServerPort } from '../../cluster/host/servers/ports.ts';
+import { version as packageVersion } from '../../runtime/version.ts';
 import { createRandom } from '../../runtime/world/random.ts';
 import { type Cli, createCli, mainFile } from '../support/cli.ts';
 import {
@@ -91,6 +92,36 @@ test.each(['one server for all', 'a server for each validator'])(
   },
 );
 
+test('nodes of this version apply parameters without waiting for those of 0.11, which status names', {
+  timeout: 600_000,
+}, async () => {
+  const old = buildRelease('348aadbe0');
+  execFileSync(process.execPath, [old, 'init', dir, '--validators', '3', '--devices', '1'], { cwd: cli.root });
+  const oldNames = ['validator-1', 'device-1'];
+  const status = async () => JSON.parse((await cli.run('status', '--json', '--dir', dir)).stdout);
+  const { start, stop, stopAll } = nodes();
+  try {
+    for (const name of names) start(oldNames.includes(name) ? old : mainFile, name);
+    await synchronized(names);
+    const file = join(dir, 'isochron.json');
+    writeFileSync(file, JSON.stringify({ ...JSON.parse(readFileSync(file, 'utf8')), parameters: { gossipFanout: 2 } }));
+    await isochron('membership', 'renew');
+    await expect.poll(status, { timeout: 120_000 }).toMatchObject({
+      problems: ['validator-1, device-1: still running with older values of the parameters gossipFanout'],
+      versions: { '0.11 or earlier': oldNames, [packageVersion]: ['validator-2', 'validator-3'] },
+    });
+    for (const name of oldNames) {
+      await stop(name);
+      start(old, name);
+      await synchronized(names);
+    }
+    await expect.poll(status).toMatchObject({ problems: [], versions: { '0.11 or earlier': oldNames } });
+    await signs(validators);
+  } finally {
+    await stopAll();
+  }
+});
+
 test('upgrade signs the parameters of 0.10 and deletes its shares, and a validator that was down erases its backup', {
   timeout: 900_000,
 }, async () => {
@@ -134,13 +165,8 @@ test('upgrade signs the parameters of 0.10 and deletes its shares, and a validat
     await statusSays(/different values of the parameters gossipFanout/, 3);
     const plan = new RegExp(`backup ${id}[^]*"north" instead of "default".*device-1`);
     expect(await run('upgrade --check')).toMatchObject({ code: 1, stdout: expect.stringMatching(plan) });
-    expect(await run('upgrade')).toMatchObject({
-      code: 1,
-      stdout: expect.stringContaining('restart validator-1, device-1,'),
-    });
+    expect(await run('upgrade')).toMatchObject({ code: 0 });
     expect(existsSync(join(dir, 'keys/dealings'))).toBe(false);
-    await statusSays(/device-1: still running with older values of the parameters matRegion/, 3);
-    for (const name of ['device-1', 'validator-1']) await restart(mainFile, name);
     await statusSays(/healthy/, 0);
     expect(await isochron('upgrade', '--check')).toContain('is up to date');
 

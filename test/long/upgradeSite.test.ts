@@ -236,19 +236,8 @@ test('a site of 0.10 issues tokens throughout its upgrade, and keeps its secret,
     expect(readFileSync(pathOf('site/membership.json'), 'utf8')).toBe(membership);
     expect(existsSync(pathOf('site/keys/dealings'))).toBe(true);
 
-    expect(await attempt(mainFile, 'upgrade --yes --dir site')).toMatchObject({
-      code: 1,
-      stdout: expect.stringContaining('restart device-2, one at a time'),
-    });
+    await run(mainFile, 'upgrade --yes --dir site');
     expect(existsSync(pathOf('site/keys/dealings'))).toBe(false);
-    // A device reports its condition with its next heartbeat.
-    await expect
-      .poll(() => attempt(mainFile, 'status --check --dir site'))
-      .toMatchObject({
-        code: 3,
-        stdout: expect.stringContaining('device-2: still running with older values of the parameters matRegion'),
-      });
-    await restart(mainFile, 'device-2');
     await waitUntilHealthy(mainFile);
     expect(await run(mainFile, 'upgrade --check --dir site')).toContain('is up to date');
   });

@@ -3,6 +3,7 @@
 import { describe, expect, test } from 'vitest';
 import { clockFact, membersFact, revocationsStaleFact } from '../../../actors/facts.ts';
 import { keyring } from '../../../actors/identity/keyring.ts';
+import { assertChannelAllowed } from '../../../actors/identity/keyUse.ts';
 import { collectCommitments, runSigningRound } from '../../../actors/tokens/coordinator.ts';
 import { createSignatureShares } from '../../../actors/tokens/coSigning.ts';
 import { gossip } from '../../../actors/tokens/gossip.ts';
@@ -13,6 +14,7 @@ import { revocations } from '../../../actors/tokens/revocations.ts';
 import { type SignerResult, signer } from '../../../actors/tokens/signer.ts';
 import { settleSignerOperation } from '../../../actors/tokens/signerOperations.ts';
 import { commitmentToJson, newToken, pendingTokens, validateSignRequest } from '../../../actors/tokens/signing.ts';
+import { readVerifierState } from '../../../actors/tokens/verifierState.ts';
 import { verifyToken } from '../../../actors/tokens/verify.ts';
 import type { SignerOperation } from '../../../machines/signer.ts';
 import { fromBase64, toBase64, toHex, utf8 } from '../../../protocol/bytes.ts';
@@ -223,6 +225,25 @@ describe('the lifetime of a new token', () => {
     await clock.advance(2_999);
     expect(newToken(world, claim, fields.issuers).ttlMs).toBe(5_000);
   });
+});
+
+test('a validator issues, co-signs and verifies by the rules of its current membership, if they are binding', () => {
+  const node = createValidator();
+  const { world } = node;
+  const commitments = [1, 2].map((index) => ({ index, hiding: '00'.repeat(32), binding: '00'.repeat(32) }));
+  const adopt = (parameters: Record<string, unknown>, hasBindingParameters = true) =>
+    node.setMembers({ groupKey: groupSigner.publicKey, settings: { preset: 'lab', parameters, hasBindingParameters } });
+  for (const region of ['north', 'south']) {
+    adopt({ matRegion: region, matTtlMs: 1_000, onlyMeasuredKeys: true });
+    const token = newToken(world, claim, fields.issuers);
+    expect(token).toMatchObject({ region, ttlMs: 1_000 });
+    expect(validateSignRequest(world, { token: toBase64(tokenOf(token)), commitments }).region).toBe(region);
+    expect([verifyToken(world, tokenOf(token)), verifyToken(world, tokenOf())]).toEqual(['ok', 'region']);
+    expect(readVerifierState(world, {})).toMatchObject({ region, ttlMs: 1_000 });
+    expect(() => assertChannelAllowed(world, { channel: 'test', epoch: 10 })).toThrow('onlyMeasuredKeys');
+  }
+  adopt({ matRegion: 'north' }, false);
+  expect(verifyToken(world, tokenOf())).toBe('ok');
 });
 
 describe('co-signing', () => {

@@ -1,6 +1,7 @@
 // @module-tag slow
 /** Watching a simulated fleet costs its healthy devices nothing, and tells slow nodes from dead ones. */
 import { expect, test } from 'vitest';
+import { healthSource } from '../../../actors/membership/deviceCondition.ts';
 import { runNodeChecks } from '../../../cluster/host/nodeHealth.ts';
 import { watchingDevices } from '../../../cluster/status/deviceViews.ts';
 import { Gatherer, type GatherSelection } from '../../../cluster/status/gather.ts';
@@ -36,6 +37,20 @@ test('healthy devices are counted without a query unless named, and an unchanged
   expect(await look()).toMatchObject({ health: 'healthy', answering: 5, synchronized: 5, queried: [] });
   for (let round = 0; round < 25; round++) expect(await look()).toMatchObject({ downloads: 0, queried: [] });
   expect((await look({ summarizesDevices: true, focus: 'device-2' })).queried).toEqual(['device-2']);
+});
+
+test('devices are listed by version without a query, and an absent one as unknown', async () => {
+  const { cluster, look } = await startFleet();
+  const checks = () => [{ name: 'member', ready: true, version: '1.2.3' }];
+  const world = cluster.world('device-2');
+  healthSource.set(world, { ...healthSource.of(world)!, checks });
+  await cluster.clock.advance(300_000);
+  expect(await look()).toMatchObject({
+    queried: [],
+    versions: { '0.11 or earlier': expect.arrayContaining(['device-1', 'device-3']), '1.2.3': ['device-2'] },
+  });
+  cluster.crash('device-1');
+  expect((await look({ summarizesDevices: true, focus: 'device-1' })).versions?.unknown).toContain('device-1');
 });
 
 test('a device with a problem is queried, but not at every poll', async () => {

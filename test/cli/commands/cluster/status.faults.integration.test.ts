@@ -8,6 +8,7 @@ import { beforeAll, expect, test } from 'vitest';
 import { askService } from '../../../../client/index.ts';
 import { readLogin } from '../../../../client/login.ts';
 import { hostStoreKey } from '../../../../cluster/files/servers/serverFile.ts';
+import { version } from '../../../../runtime/version.ts';
 import { connectJetStream } from '../../../../storage/jetstream/connection.ts';
 import { createSharedCli } from '../../../support/cli.ts';
 import { initCluster } from '../../../support/commandContext.ts';
@@ -93,15 +94,27 @@ test('a stopped sampler fails the radios component, which the local API lists se
   expect(await askService(nodeDir, 'get_health', {})).toMatchObject({ optionalComponents: [radios] });
 });
 
-test('status --check fails for a node that runs with older parameters, and for no other', async () => {
-  const file = join(dir, 'isochron.json');
+test('the nodes of isochron up restart for new parameters, and status names one that cannot', async () => {
+  const [file, deviceFile] = [join(dir, 'isochron.json'), join(dir, 'nodes/device-1/isochron.json')];
   const config = JSON.parse(readFileSync(file, 'utf8'));
+  const deviceText = readFileSync(deviceFile, 'utf8');
+  writeFileSync(deviceFile, '{');
   writeFileSync(file, JSON.stringify({ ...config, parameters: { ...config.parameters, epochTolerance: 3 } }));
   expect(await cli.call('membership', 'renew', '--yes', '--dir', dir)).toMatchObject({ code: 0 });
-  expect(await cli.call('restart', 'validator-1', '--yes', '--dir', dir)).toMatchObject({ code: 0 });
-  const checkNode = (name: string) => cli.call('status', '--check', name, '--dir', dir);
-  await expect.poll(() => checkNode('validator-1'), { timeout: 30_000 }).toMatchObject({ code: 0 });
+  const checkNode = async (name: string) =>
+    JSON.parse((await cli.call('status', '--check', name, '--json', '--dir', dir)).stdout);
+  const restartedOnce = { active: true, restarts: 1, problems: [] };
+  await expect.poll(() => checkNode('validator-1')).toMatchObject(restartedOnce);
   await expect
     .poll(() => checkNode('device-1'))
-    .toMatchObject({ code: 3, stdout: expect.stringContaining('older values') });
+    .toMatchObject({
+      restarts: 0,
+      problems: expect.arrayContaining([expect.stringMatching(/older values.*isochron\.json/)]),
+    });
+  writeFileSync(deviceFile, deviceText);
+  await expect.poll(() => checkNode('device-1')).toMatchObject(restartedOnce);
+  for (const directory of [dir, nodeDir])
+    await expect
+      .poll(() => check(directory))
+      .toMatchObject({ code: 0, versions: { [version]: ['validator-1', 'device-1'] } });
 });

@@ -3,7 +3,6 @@
 import { cpSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { checkParameters } from '../../../../cluster/checks/parameters.ts';
 import { readClusterFiles, readClusterMembership } from '../../../../cluster/files/clusterFiles.ts';
 import { prepareMembershipFiles } from '../../../../cluster/files/membershipFiles.ts';
 import { readAdministrator, signNextMembership } from '../../../../cluster/files/nextMembership.ts';
@@ -62,15 +61,12 @@ test("a node starts with the signed parameters, and with its own file's limits",
     ['default', 'north'],
     ['north', 'south'],
   ]) {
-    const running = await node('nodes/validator-1');
     edit('.', { matRegion, storeFileMb: 2_000 });
     expect((await run('config')).text).toContain(`the nodes use the signed matRegion="${before}"`);
     expect(await regions()).toEqual([before, before, before]);
     expect(await run('membership renew')).toEqual({ code: 0, text: expect.stringContaining('~ matRegion') });
     expect(await regions()).toEqual([matRegion, matRegion, matRegion]);
-    expect(checkParameters(running, settings())).toMatchObject([{ reason: expect.stringMatching(/ matRegion$/) }]);
-    const restarted = await node('nodes/validator-1');
-    expect([checkParameters(restarted, settings()), restarted.parameters.storeFileMb]).toEqual([[], 99]);
+    expect((await node('nodes/validator-1')).parameters.storeFileMb).toBe(99);
   }
   expect(settings()?.parameters.onlySealedSecrets).toBe(true);
 });
