@@ -124,7 +124,7 @@ const membershipSubcommands = [
     summary: 'rotate the administrator, operator, viewer and token keys',
     description: `Generates new administrator, operator, viewer, host and token signing keys, and invalidates all previous ones. It also replaces the CA that init created. It requires keys/system.nk or --deputy. ${confirmationNote}`,
     json: changeJsonHelp,
-    args: [{ name: 'file', summary: 'restore the members listed in this earlier membership file' }],
+    args: [{ name: 'file', summary: 'restore the members and parameters of this earlier membership file' }],
     options: [deputyOption],
     examples: {
       'isochron membership hand-over': 'let a new administrator take over',

@@ -25,6 +25,7 @@ test('a site applies parameters despite an outage and a full disk, and a harmful
       if (!pattern.test(text)) throw new Error(text);
       return true;
     });
+  const untilSettled = () => untilStatus(/^site {2}healthy/);
 
   await site.cutPower([third, device]);
   await sign({ gossipFanout: 2 });
@@ -34,20 +35,27 @@ test('a site applies parameters despite an outage and a full disk, and a harmful
   await untilRestarts(1, 1, 1, 1);
   await site.works();
 
-  // No node can synchronise with this value, so it gets no further than the first validator.
-  await sign({ beaconFreshnessMs: 1, beaconIntervalMs: 1_000, beaconTimeoutMs: 1_001, maxLocalEpochs: 0 });
-  await untilRestarts(2, 1, 1, 2);
-  await untilStatus(/validator-2: .*older values.* after validator-1/);
+  // No time request is answered this quickly. The power cut gives the value to all validators at once.
+  await site.cutPower([third]);
+  await sign({ gossipFanout: 2, answerTimeoutMs: 1 });
+  await untilRestarts(1, 1, 1, 2);
+  await untilStatus(/validator-2: .*older values of the parameters answerTimeoutMs/);
+  await site.cutPower(site.validators.slice(0, -1));
+  for (const machine of site.validators) machine.boot();
+  await untilStatus(/version .*validator-1, validator-2, validator-3, device-1/);
   await sign({ gossipFanout: 2 });
-  await untilRestarts(3, 1, 1, 3);
+  await untilSettled();
   await site.works();
 
   const freeDisk = device.fillDisk();
+  const counts = restartCounts();
+  const afterNextRestart = counts.map((count) => count + 1);
   await sign({});
-  await untilRestarts(4, 2, 2, 3);
+  await untilRestarts(...afterNextRestart.slice(0, -1), ...counts.slice(-1));
   await untilStatus(/device-1: the disk .* is full/);
   freeDisk();
-  await untilRestarts(4, 2, 2, 4);
+  await untilRestarts(...afterNextRestart);
+  await untilSettled();
   await site.works();
   expect(site.losses()).toEqual([]);
 });

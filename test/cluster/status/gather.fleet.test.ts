@@ -1,7 +1,7 @@
 // @module-tag slow
 /** Watching a simulated fleet costs its healthy devices nothing, and tells slow nodes from dead ones. */
 import { expect, test } from 'vitest';
-import { healthSource } from '../../../actors/membership/deviceCondition.ts';
+import { conditionReporter, healthSource } from '../../../actors/membership/deviceCondition.ts';
 import { runNodeChecks } from '../../../cluster/host/nodeHealth.ts';
 import { watchingDevices } from '../../../cluster/status/deviceViews.ts';
 import { Gatherer, type GatherSelection } from '../../../cluster/status/gather.ts';
@@ -44,7 +44,9 @@ test('devices are listed by version without a query, and an absent one as unknow
   const checks = () => [{ name: 'member', ready: true, version: '1.2.3' }];
   const world = cluster.world('device-2');
   healthSource.set(world, { ...healthSource.of(world)!, checks });
-  await cluster.clock.advance(300_000);
+  // A device does this whenever it starts.
+  conditionReporter.of(world).requestPings();
+  await cluster.clock.advance(7_000);
   expect(await look()).toMatchObject({
     queried: [],
     versions: { '0.11 or earlier': expect.arrayContaining(['device-1', 'device-3']), '1.2.3': ['device-2'] },

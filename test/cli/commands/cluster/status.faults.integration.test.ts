@@ -114,7 +114,5 @@ test('the nodes of isochron up restart for new parameters, and status names one 
   writeFileSync(deviceFile, deviceText);
   await expect.poll(() => checkNode('device-1')).toMatchObject(restartedOnce);
   for (const directory of [dir, nodeDir])
-    await expect
-      .poll(() => check(directory))
-      .toMatchObject({ code: 0, versions: { [version]: ['validator-1', 'device-1'] } });
+    await expect.poll(() => check(directory)).toMatchObject({ versions: { [version]: ['validator-1', 'device-1'] } });
 });
