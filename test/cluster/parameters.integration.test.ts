@@ -27,7 +27,7 @@ test('a site applies parameters despite an outage and a full disk, and a harmful
     });
   const untilSettled = () => untilStatus(/^site {2}healthy/);
 
-  await site.cutPower([third, device]);
+  for (const machine of [third, device]) await machine.halt();
   await sign({ gossipFanout: 2 });
   await untilStatus(/validator-1: .*older values of the parameters gossipFanout.* after validator-3/);
   expect(restartCounts()).toEqual([0, 0, 0, 0]);
@@ -35,12 +35,12 @@ test('a site applies parameters despite an outage and a full disk, and a harmful
   await untilRestarts(1, 1, 1, 1);
   await site.works();
 
-  // No time request is answered this quickly. The power cut gives the value to all validators at once.
-  await site.cutPower([third]);
+  // No time request is answered this quickly. The outage gives the value to two validators at once.
+  await third.halt();
   await sign({ gossipFanout: 2, answerTimeoutMs: 1 });
   await untilRestarts(1, 1, 1, 2);
   await untilStatus(/validator-2: .*older values of the parameters answerTimeoutMs/);
-  await site.cutPower(site.validators.slice(0, -1));
+  for (const machine of site.validators) await machine.halt();
   for (const machine of site.validators) machine.boot();
   await untilStatus(/version .*validator-1, validator-2, validator-3, device-1/);
   await sign({ gossipFanout: 2 });
