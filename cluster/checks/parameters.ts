@@ -2,7 +2,7 @@
 import { membersFact } from '../../actors/facts.ts';
 import { currentSnapshot } from '../../actors/membership/currentSnapshot.ts';
 import type { NodeWorld } from '../../actors/world.ts';
-import { askVerb } from '../../bus/askVerb.ts';
+import { askVerb, type RequestSender } from '../../bus/askVerb.ts';
 import { ignoreIsochronError } from '../../protocol/errors.ts';
 import type { HealthCheck } from '../../protocol/health.ts';
 import {
@@ -26,7 +26,7 @@ const obstacleRetryMs = 10_000;
 
 interface FollowingNode {
   readonly files: NodeFiles;
-  readonly world: Pick<NodeWorld, 'bus' | 'clock' | 'log'>;
+  readonly world: Pick<NodeWorld, 'clock' | 'log'> & { readonly bus: RequestSender };
   readonly system: Pick<System, 'facts' | 'memory'>;
   /** Returns all health checks of this node. */
   readonly checks: () => readonly HealthCheck[];

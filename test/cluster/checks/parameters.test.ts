@@ -42,7 +42,7 @@ const startDevice = async (existingDir?: string) => {
   const follower = new ParameterFollower({
     files,
     world,
-    system: world,
+    system: { facts, memory: world.memory },
     checks: () => faults,
     restart,
     signal: stop.signal,
