@@ -75,12 +75,19 @@ export const openSealedKeys = (files: ClusterFiles, node: string, matches: (name
     });
 
 /**
- * Returns the seed in a node's key file or, if that was deleted, in its newest sealed copy.
+ * Reads one of a node's key files or, if it was deleted, its newest sealed copy.
  * @throws FileError
  */
+export const readNodeKey = (files: ClusterFiles, node: string, key: 'matShare' | 'memberKey' | 'natsKey') => {
+  const file = nodePaths(clusterPaths(files.dir).node(node))[key];
+  if (existsSync(file)) return readBytes(file);
+  return openSealedKeys(files, node, (name) => name === basename(file)).at(-1)?.content;
+};
+
+/** @throws FileError */
 export const findNodeSeed = (files: ClusterFiles, node: string, key: 'memberKey' | 'natsKey'): string | undefined => {
   const file = nodePaths(clusterPaths(files.dir).node(node))[key];
   if (existsSync(file)) return readNkey(file).seed;
-  const sealed = openSealedKeys(files, node, (name) => name === basename(file)).at(-1);
-  return sealed && fromUtf8(sealed.content).trim();
+  const content = readNodeKey(files, node, key);
+  return content && fromUtf8(content).trim();
 };

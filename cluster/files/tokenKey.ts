@@ -16,11 +16,12 @@ import {
   validatorsOf,
 } from '../../protocol/tokens/groupKey.ts';
 import type { Random } from '../../runtime/world/world.ts';
+import { FileError } from '../errors.ts';
 import type { VerifiedMembership } from '../membership/heldMembership.ts';
 import { type ClusterFiles, clusterPaths } from './clusterFiles.ts';
 import { readRouteSecret } from './membershipFiles.ts';
 import { nodePaths } from './nodeFiles.ts';
-import { readBytes } from './read.ts';
+import { readNodeKey } from './sealedKeys.ts';
 import { routeSecretBytes } from './servers/serverPlan.ts';
 import { type PendingFile, secretFile } from './write.ts';
 
@@ -77,13 +78,14 @@ export const thresholdAdvice = (
   return `the token threshold is ${threshold} of ${validators} validators, so both sides of a network partition could issue tokens; raise it to a majority with: ${command}`;
 };
 
-/** Reads the threshold from a share in the cluster directory. A damaged share is skipped, so that it can be replaced. */
-export const readLocalThreshold = (dir: string, { members }: Pick<Snapshot, 'members'>): number | undefined => {
+/** Reads the threshold from a plain or sealed share. A damaged share is skipped, so that it can be replaced. */
+export const readLocalThreshold = (files: ClusterFiles, { members }: Pick<Snapshot, 'members'>): number | undefined => {
   for (const { name } of validatorsOf(members)) {
     try {
-      if (existsSync(shareFile(dir, name))) return readShareHeader(readBytes(shareFile(dir, name))).threshold;
+      const share = readNodeKey(files, name, 'matShare');
+      if (share !== undefined) return readShareHeader(share).threshold;
     } catch (error) {
-      if (!(error instanceof GroupKeyError)) throw error;
+      if (!(error instanceof GroupKeyError || error instanceof FileError)) throw error;
     }
   }
   return undefined;

@@ -23,7 +23,7 @@ import type { Context } from '../../context.ts';
 
 export const observeThreshold = async ({ connection, currentMembership: { snapshot }, files }: Membership) =>
   currentThreshold(snapshot, undefined) ??
-  readLocalThreshold(files.dir, snapshot) ??
+  readLocalThreshold(files, snapshot) ??
   (connection && (await fetchTokenThreshold(connection.bus, snapshot)));
 
 /** Plans a change of the validators or of their secrets, and deals the new token key. */

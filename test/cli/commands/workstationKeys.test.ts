@@ -101,14 +101,14 @@ describe('sealed keys', { tags: 'slow' }, () => {
     expect(readFormerKeys(site, 'validator-2').sort()).toEqual(earlierKeys.sort());
   });
 
-  test('give the validators of a rebuilt cluster their former keys', async () => {
+  test('give the validators of a rebuilt cluster their former keys and their token threshold', async () => {
     const site = await createTlsSite();
     const kexKey = site.read('site/nodes/validator-1/kex.key');
     followDoctor(site);
     await site.run('backup site.backup');
     await loseAndRestore(site, 'site.backup');
     putSystemKeyBack(site);
-    await site.change('rebuild');
+    expect(await site.change('rebuild')).not.toContain('threshold is unknown');
     expect(readFormerKeys(site, 'validator-1')).toEqual([kexKey]);
   });
 
