@@ -6,22 +6,13 @@
 import { existsSync } from 'node:fs';
 import { fromHex, toHex } from '../../protocol/bytes.ts';
 import { type SecretsPlan, withPlannedRoutes } from '../../protocol/membership/plan.ts';
-import type { Member, Snapshot } from '../../protocol/membership/types.ts';
-import {
-  type DealtTokenKey,
-  dealTokenKey,
-  defaultThreshold,
-  GroupKeyError,
-  readShareHeader,
-  validatorsOf,
-} from '../../protocol/tokens/groupKey.ts';
+import type { Member } from '../../protocol/membership/types.ts';
+import { type DealtTokenKey, dealTokenKey, defaultThreshold, validatorsOf } from '../../protocol/tokens/groupKey.ts';
 import type { Random } from '../../runtime/world/world.ts';
-import { FileError } from '../errors.ts';
 import type { VerifiedMembership } from '../membership/heldMembership.ts';
 import { type ClusterFiles, clusterPaths } from './clusterFiles.ts';
 import { readRouteSecret } from './membershipFiles.ts';
 import { nodePaths } from './nodeFiles.ts';
-import { readNodeKey } from './sealedKeys.ts';
 import { routeSecretBytes } from './servers/serverPlan.ts';
 import { type PendingFile, secretFile } from './write.ts';
 
@@ -76,17 +67,4 @@ export const thresholdAdvice = (
   if (threshold >= majority) return undefined;
   const command = formatCommand(['mat', 'redeal', '--threshold', String(majority)]);
   return `the token threshold is ${threshold} of ${validators} validators, so both sides of a network partition could issue tokens; raise it to a majority with: ${command}`;
-};
-
-/** Reads the threshold from a plain or sealed share. A damaged share is skipped, so that it can be replaced. */
-export const readLocalThreshold = (files: ClusterFiles, { members }: Pick<Snapshot, 'members'>): number | undefined => {
-  for (const { name } of validatorsOf(members)) {
-    try {
-      const share = readNodeKey(files, name, 'matShare');
-      if (share !== undefined) return readShareHeader(share).threshold;
-    } catch (error) {
-      if (!(error instanceof GroupKeyError || error instanceof FileError)) throw error;
-    }
-  }
-  return undefined;
 };

@@ -1,6 +1,7 @@
 /** Plans a membership change and signs it with the administrator's key. Nothing is written or sent here. */
 import { resolve } from 'node:path';
 import { clusterPaths } from '../../../cluster/files/clusterFiles.ts';
+import { readLocalThreshold } from '../../../cluster/files/localThreshold.ts';
 import {
   type Administrator,
   readAdministrator,
@@ -8,7 +9,7 @@ import {
   signNextMembership,
 } from '../../../cluster/files/nextMembership.ts';
 import { configuredServerNames } from '../../../cluster/files/servers/serverFile.ts';
-import { type DealtShares, dealShares, readLocalThreshold } from '../../../cluster/files/tokenKey.ts';
+import { type DealtShares, dealShares } from '../../../cluster/files/tokenKey.ts';
 import { fetchTokenThreshold, signingTime } from '../../../cluster/membership/heldMembership.ts';
 import type { Membership } from '../../../cluster/membership/members.ts';
 import { runsFromDirectory } from '../../../cluster/membership/undelivered.ts';
