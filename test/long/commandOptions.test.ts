@@ -139,6 +139,7 @@ const texts: Record<string, string> = {
   strategy: 'fork',
   'system-key': 'SYSTEM_KEY',
   'system-pubkey': 'SYSTEM_KEY',
+  unseal: 'validator-1',
 };
 
 /** The values of the upper-case words above, which are known once the cluster is running. */

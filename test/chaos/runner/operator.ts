@@ -21,8 +21,11 @@ const patience = { intervalMs: 2_000, timeoutMs: 150_000 };
 /** An old node needs less time than this to restart with its successor's rank. */
 const oldNodePolling = { intervalMs: 500, timeoutMs: 20_000 };
 
-/** `membership push` is run earlier, `isochron node` is how every machine starts, and backups must get outdated. */
-const printedCommandPattern = /: (?:npx )?isochron (?!membership push|node|backup)(.+?)(?: --dir \S+)?$/gm;
+/**
+ * `membership push` is run earlier, `isochron node` is how every machine starts, backups must get outdated, and `doctor`
+ * fails because the system key stays on the workstation.
+ */
+const printedCommandPattern = /: (?:npx )?isochron (?!membership push|node|backup|doctor)(.+?)(?: --dir \S+)?$/gm;
 
 /** The advice of `status` that completes a change or a rebuild, in the order in which it is followed. */
 const dueCommandPatterns = [/^membership apply$/, /^ledger recover$/, /^membership revoke device/];
@@ -160,7 +163,7 @@ export class Operator {
     else if (action === 'away') await this.#sendAway(step);
     else if (action === 'return') await this.#bringBack(step);
     else if (action === 'off') await this.#switchOff(step);
-    else if (action === 'hand-over') await this.#change('membership hand-over', step).then(() => this.confirmHolders());
+    else if (action === 'hand-over') await this.#handOver(step);
     else if (this.absentDevices.delete(name)) await this.#change(`membership ${action} ${name}`, step);
     else if (action === 'replace' && flags.has('inplace')) await this.#replaceInPlace(step);
     else if (action === 'replace') await this.#replace(step);
@@ -170,6 +173,20 @@ export class Operator {
     else if (action === 'rollback') await this.#rollBack();
     else await this.#dismiss(step);
     if (this.isUpgraded) await this.#runPrintedCommands();
+  }
+
+  /** Deletes the node keys that `doctor` lists. Otherwise a hand-over would ask to replace those nodes. */
+  async deleteNodeKeys(): Promise<void> {
+    const { stdout } = await this.run('doctor --json');
+    const { checks } = JSON.parse(stdout) as { checks: { name: string; detail: string }[] };
+    const paths = checks.find(({ name }) => name === 'unneeded keys')?.detail.match(/\bnodes\/[^, ]+/g) ?? [];
+    for (const path of paths) rmSync(join(this.dir, path), { recursive: true });
+  }
+
+  async #handOver(step: StoryStep): Promise<void> {
+    await this.deleteNodeKeys();
+    await this.#change('membership hand-over', step);
+    await this.confirmHolders();
   }
 
   async confirmHolders(): Promise<void> {

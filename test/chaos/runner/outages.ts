@@ -182,8 +182,9 @@ const readIndicator = async (site: Site, indicator: Indicator): Promise<string> 
     return (await firingAlerts(site)).filter((alert) => !alert.startsWith('LoopLate')).join('; ');
   if (indicator === 'doctor') {
     const { checks } = JSON.parse(await isochron(site, 'doctor --json'));
+    // The workstation keeps all keys, which no outage affects.
     const failedChecks = (checks as { name: string; status: string; detail: string }[]).filter(
-      ({ status }) => status !== 'ok',
+      ({ name, status }) => status !== 'ok' && name !== 'system key' && name !== 'unneeded keys',
     );
     return failedChecks.map(({ name, detail }) => `${name}: ${detail}`).join('; ');
   }

@@ -70,7 +70,10 @@ export class Disaster {
         await until(`the lockout of ${name}`, () => !operator.validators.some(admits) || undefined);
     }
     liftLimit?.();
-    if (step.flags.has('hasty')) await this.#run('membership hand-over');
+    if (step.flags.has('hasty')) {
+      await operator.deleteNodeKeys();
+      await this.#run('membership hand-over');
+    }
     await this.#restoreDeliveries();
     await operator.settle();
     if (listRevokedMembers().length > 0) throw new Error('the rebuild has undone a revocation');
