@@ -84,13 +84,14 @@ describe('doctor', () => {
     expect(existsSync(join(cli.root, 'lab', 'nodes', 'validator-1', 'data.sqlite'))).toBe(false);
   });
 
-  it('accepts admin keys on an admin workstation, and warns when a field node runs next to them', async () => {
+  it('rejects the system key on an admin workstation, and warns when a field node runs next to its keys', async () => {
     const addresses = await Promise.all([1, 2, 3].map(startClosingServer));
     const urls = addresses.map((address) => `tls://${address}`).join();
     await cli.call('init', 'site', '--preset', 'field', '--validators', '3', '--nats', urls);
     const safe = await cli.with({ env: { NATS_SERVER_BIN: '/nowhere' } }).call('doctor', '--json', '--dir', 'site');
     const { checks } = JSON.parse(safe.stdout) as Report;
     expect(checks.filter(({ status }) => status !== 'ok')).toEqual([
+      { name: 'system key', status: 'fail', detail: expect.stringContaining('keys/system.nk') },
       { name: 'cluster', status: 'fail', detail: expect.stringContaining('cannot be reached') },
     ]);
     const store = openStore(join(cli.root, 'site', 'nodes', 'validator-1', 'data.sqlite'));
