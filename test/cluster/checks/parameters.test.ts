@@ -4,11 +4,12 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { membersFact } from '../../../actors/facts.ts';
-import { indexedMembers, loadSnapshot } from '../../../actors/membership/currentSnapshot.ts';
+import { currentSnapshot, indexedMembers, loadSnapshot } from '../../../actors/membership/currentSnapshot.ts';
 import { ParameterFollower } from '../../../cluster/checks/parameters.ts';
 import { clusterPaths } from '../../../cluster/files/clusterFiles.ts';
 import { extractAdminProof, readAdministrator } from '../../../cluster/files/nextMembership.ts';
 import { readFilesToStart } from '../../../cluster/files/nodeFiles.ts';
+import { saveMembership } from '../../../cluster/membership/savedMembership.ts';
 import type { HealthCheck } from '../../../protocol/health.ts';
 import { signSnapshot } from '../../../protocol/membership/sign.ts';
 import { nextSnapshot } from '../../../protocol/membership/successor.ts';
@@ -53,6 +54,7 @@ const startDevice = async (existingDir?: string) => {
     nodeDir: files.dir,
     parameters: files.parameters,
     restart,
+    save: () => saveMembership(files, currentSnapshot(world)!),
     problem: () => follower.checks()[0]?.reason,
     sign: (parameters: Record<string, unknown>, hasBindingParameters = true): void => {
       const settings = { preset: 'lab', parameters, hasBindingParameters };
@@ -128,4 +130,14 @@ test('a device keeps running until its disk has space and its files are readable
   expect(restart).not.toHaveBeenCalled();
   faults.pop();
   await advanceUntil(() => restart.mock.calls.length > 0);
+});
+
+test('a device starts despite invalid signed values, so that it can receive their correction', async () => {
+  const device = await startDevice();
+  device.sign({ gossipFanout: 999 });
+  device.save();
+  const rebooted = await startDevice(device.dir);
+  expect([rebooted.parameters, rebooted.problem()]).toEqual([device.parameters, expect.stringContaining('invalid')]);
+  rebooted.sign({ gossipFanout: 2 });
+  await rebooted.advanceUntil(() => rebooted.restart.mock.calls.length > 0);
 });
