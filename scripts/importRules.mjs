@@ -51,7 +51,7 @@ const folders = {
   'replication/statecharts/': `${placeholders} timing/ xstate`,
   'visualizer/': `* -nats -xstate -libsql -node:* -node:*/promises replication/{index,messages/summary}.ts
     cluster/status/{actorProblems,fleetReport,gather,health,pacing,storedLetters,timeline,view}.ts
-    cluster/membership/{departure,heldMembership,nextStep,placement}.ts cluster/webUi/tabMessages.ts
+    cluster/membership/{heldMembership,nextStep,placement,planText}.ts cluster/webUi/tabMessages.ts
     bus/ -bus/{nats/transport,nats/natsPrivate,udp}.ts timing/ protocol/`,
   'cli/': `visualizer/chart/ replication/index.ts ./replication/{conflicts,replicate}.ts client/ cluster/ simulation/
     actors/ machines/ hardware/ ${library} node zod cbor-x commander diff fast-png qr @bomb.sh/tab`,

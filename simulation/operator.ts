@@ -17,17 +17,12 @@ import { computeTokenRequestProof } from '../protocol/identity/featureKeys.ts';
 import { needsSystemKey, signRecovery } from '../protocol/ledger/recovery.ts';
 import { generateLocalMac, generateNodeMaterial, toPublicMember } from '../protocol/material.ts';
 import type { Envelope } from '../protocol/membership/envelope.ts';
+import type { Edit, Intent } from '../protocol/membership/intent.ts';
 import { planChange } from '../protocol/membership/plan.ts';
-import { nextRebuild } from '../protocol/membership/rebuild.ts';
-import { signAdminProof, signSnapshot } from '../protocol/membership/sign.ts';
-import {
-  nextRank,
-  nextSnapshot,
-  withMember,
-  withoutMember,
-  withUpdatedMember,
-} from '../protocol/membership/successor.ts';
-import { type Member, type Snapshot, type SnapshotFields, validatorNamesOf } from '../protocol/membership/types.ts';
+import { signAdminProof } from '../protocol/membership/sign.ts';
+import { plannedSnapshot, signPlan } from '../protocol/membership/signPlan.ts';
+import { nextRank } from '../protocol/membership/successor.ts';
+import { type Member, type Snapshot, validatorNamesOf } from '../protocol/membership/types.ts';
 import { verifySnapshot } from '../protocol/membership/verify.ts';
 import { nkeySigner } from '../protocol/nkeys.ts';
 import { readShareHeader } from '../protocol/tokens/groupKey.ts';
@@ -50,6 +45,8 @@ const pseudonymBytes = 12;
 const minValidatorsForSpare = 3;
 const spareName = 'spare';
 
+const spareRemoval: Edit = { kind: 'remove', name: spareName };
+
 const hasSpare = ({ members }: Snapshot): boolean => members.some(({ name }) => name === spareName);
 
 export class SimulatedOperator {
@@ -64,8 +61,6 @@ export class SimulatedOperator {
   #bus: Bus | undefined;
   #lastSignedMembership: Snapshot | undefined;
   #hasLostKeys = false;
-  /** A member that is alternately added and removed. It never starts. */
-  #spareMember: Member | undefined;
   #roundRobinIndex = 0;
 
   constructor(cluster: SimulatedCluster) {
@@ -118,12 +113,9 @@ export class SimulatedOperator {
    * Adds or removes the spare member, pushes the signed membership to one validator, and returns its sequence number.
    */
   async changeMembership(): Promise<number> {
-    const membership = this.#membership;
-    this.#spareMember ??= this.#createSpareMember();
-    const change = hasSpare(membership)
-      ? withoutMember(membership, spareName)
-      : withMember(membership, this.#spareMember);
-    const { envelope, snapshot } = this.#sign(change);
+    const { envelope, snapshot } = this.#edit(
+      hasSpare(this.#membership) ? spareRemoval : { kind: 'add', member: this.#createSpareMember() },
+    );
     await this.ask(this.nextValidator(), 'membership.push', { envelope });
     return snapshot.seq;
   }
@@ -132,37 +124,25 @@ export class SimulatedOperator {
   replaceKeys(name: string): void {
     // Remove the spare member, because it never starts and ledger recovery needs a vote from every validator. From now
     // on, it is added as a device instead.
-    if (hasSpare(this.#membership)) this.#sign(withoutMember(this.#membership, spareName));
-    this.#spareMember = undefined;
+    if (hasSpare(this.#membership)) this.#edit(spareRemoval);
     this.#hasLostKeys = true;
     const previousMaterial = this.#cluster.member(name);
     const rank = previousMaterial.role === 'validator' ? nextRank(this.#membership) : undefined;
     const random = (length: number): Uint8Array => this.#random.bytes(length);
     const node = generateNodeMaterial({ ...previousMaterial, rank }, random);
-    const change = withUpdatedMember(this.#membership, toPublicMember(node));
-    this.#cluster.replaceKeys(node, this.#publish(change));
+    this.#cluster.replaceKeys(node, this.#publish({ kind: 'replace', member: toPublicMember(node) }));
   }
 
   /** @internal Gives every stopped validator a new machine and new keys, as `isochron rebuild` does. */
   rebuild(): void {
     const cluster = this.#cluster;
-    const { admin, system } = cluster.material;
     const random = (length: number): Uint8Array => this.#random.bytes(length);
-    const nowMs = cluster.clock.now() + this.clockAheadMs;
-    const current = this.#membership;
-    let next: SnapshotFields = { ...current, ...(hasSpare(current) && withoutMember(current, spareName)) };
-    const nodes = this.validators.map((name) => {
-      const node = generateNodeMaterial({ ...cluster.member(name), rank: nextRank(next) }, random);
-      next = { ...next, ...withUpdatedMember(next, toPublicMember(node)) };
-      return node;
-    });
-    const { members, rankMax = 0, revoked = [] } = next;
-    const rebuild = nextRebuild(current, nowMs);
-    const { validFromNs, validToNs } = current.adminProof;
-    const proof = { clusterId: current.clusterId, peerId: admin.publicKey, validFromNs, validToNs };
-    this.#rebuildProof = signAdminProof({ ...proof, generation: rebuild.generation }, nkeySigner(system.seed));
-    const { envelope } = this.#sign({ members, rankMax, revoked, rebuild, ...this.#dealTokenKey(next) }, nowMs);
-    this.#spareMember = undefined;
+    if (hasSpare(this.#membership)) this.#edit(spareRemoval);
+    const nodes = this.validators.map((name, index) =>
+      generateNodeMaterial({ ...cluster.member(name), rank: nextRank(this.#membership) + index }, random),
+    );
+    const intent = { type: 'rebuild', validators: nodes.map(toPublicMember), copies: [] } as const;
+    const { envelope } = this.#sign(intent, cluster.clock.now() + this.clockAheadMs);
     this.#hasLostKeys = true;
     for (const node of nodes) {
       cluster.replaceKeys(node, envelope);
@@ -173,7 +153,7 @@ export class SimulatedOperator {
   /** Removes a member, as `isochron membership remove` does. */
   removeMember(name: string): void {
     this.#hasLostKeys = true;
-    this.#publish(withoutMember(this.#membership, name));
+    this.#publish({ kind: 'remove', name });
   }
 
   /** Takes one step of `isochron ledger recover`. It does nothing unless a node was replaced or removed. */
@@ -213,28 +193,33 @@ export class SimulatedOperator {
     return nodes.length > 0 ? Math.min(...nodes.map((node) => clusterNow(cluster.world(node)))) : 0;
   }
 
-  #sign(change: Partial<SnapshotFields>, nowMs = this.#signingTimeMs()): SignedSnapshot {
-    const { admin, system } = this.#cluster.material;
-    const fields = nextSnapshot(this.#membership, nowMs, change);
-    const envelope = signSnapshot(fields, this.#adminProof, nkeySigner(admin.seed));
-    this.#lastSignedMembership = verifySnapshot(envelope, { systemKey: system.publicKey });
-    return { envelope, snapshot: this.#lastSignedMembership };
-  }
-
-  /** Returns the fields of a new token key, if the change needs one. */
-  #dealTokenKey(change: Pick<SnapshotFields, 'members' | 'revoked'>): Partial<SnapshotFields> {
-    const [share] = this.#cluster.material.nodes.flatMap(({ groupShare }) => (groupShare ? [groupShare] : []));
-    const facts = { configuredNames: [], isLocal: true, observedThreshold: share && readShareHeader(share).threshold };
-    const { secrets } = planChange(this.#membership, change, facts);
-    if (secrets === undefined) return {};
+  /** Plans and signs a change. The simulated nodes report no health checks, so the operator accepts any loss. */
+  #sign(intent: Intent, nowMs = this.#signingTimeMs()): SignedSnapshot {
+    const { admin, nodes, system } = this.#cluster.material;
+    const current = this.#membership;
+    const [threshold] = nodes.flatMap(({ groupShare }) => (groupShare ? readShareHeader(groupShare).threshold : []));
+    const observation = { configuredServers: [], localNames: [], isLoopback: true, threshold };
+    const plan = planChange(current, { ...intent, acceptsLoss: true }, observation);
     const random = (length: number): Uint8Array => this.#random.bytes(length);
-    const { groupKey, tokenShares } = this.#cluster.dealTokenKey(change.members, random, secrets.threshold);
-    return { groupKey, tokenShares };
+    const tokenKey = plan.secrets && this.#cluster.dealTokenKey(plan.fields.members, random, plan.secrets.threshold);
+    const fields = plannedSnapshot(current, plan, nowMs, tokenKey);
+    if (plan.isRebuild) {
+      const generation = fields.rebuild?.generation ?? 0;
+      this.#rebuildProof = signAdminProof({ ...current.adminProof, generation }, nkeySigner(system.seed));
+    }
+    const authority = { nowMs, proof: this.#adminProof, signer: nkeySigner(admin.seed), systemKey: system.publicKey };
+    const signed = signPlan(current, plan, fields, authority);
+    this.#lastSignedMembership = signed.snapshot;
+    return signed;
   }
 
-  /** Plans and signs a change, pushes it to every node and returns its envelope. Unreachable nodes fetch it later. */
-  #publish(change: Pick<SnapshotFields, 'members' | 'revoked'>): unknown {
-    const { envelope } = this.#sign({ ...change, ...this.#dealTokenKey(change) });
+  #edit(edit: Edit): SignedSnapshot {
+    return this.#sign({ type: 'edit', edits: [edit] });
+  }
+
+  /** Signs an edit, pushes it to every node and returns its envelope. Unreachable nodes fetch it later. */
+  #publish(edit: Edit): unknown {
+    const { envelope } = this.#edit(edit);
     for (const node of this.#cluster.nodes)
       void this.ask(node, 'membership.push', { envelope }).catch(ignoreIsochronError);
     return envelope;
@@ -243,7 +228,7 @@ export class SimulatedOperator {
   #createSpareMember(): Member {
     const count = this.validators.length;
     const role = count >= minValidatorsForSpare && !this.#hasLostKeys ? 'validator' : 'device';
-    const rank = role === 'validator' ? count + 1 : undefined;
+    const rank = role === 'validator' ? nextRank(this.#membership) : undefined;
     const node = {
       name: spareName,
       role,

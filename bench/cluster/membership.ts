@@ -11,7 +11,9 @@ import { cliMainFile } from '../../cluster/commandText.ts';
 import { clusterPaths, readClusterFiles, readClusterMembership, readNkey } from '../../cluster/files/clusterFiles.ts';
 import { signNextMembership } from '../../cluster/files/nextMembership.ts';
 import type { VerifiedMembership } from '../../cluster/membership/heldMembership.ts';
+import { readSite } from '../../cluster/membership/undelivered.ts';
 import { generateClusterMaterial } from '../../protocol/material.ts';
+import { planChange } from '../../protocol/membership/plan.ts';
 import { verifySnapshot } from '../../protocol/membership/verify.ts';
 import { createRandom } from '../../runtime/world/random.ts';
 import { type Bench, type BenchReport, checkThreshold, describeMachine, figure, median, quantile } from '../report.ts';
@@ -89,7 +91,11 @@ const measureSnapshotPropagation = async (logProgress: (line: string) => void): 
     // Read the directory only once, because it may be updated after the nodes have adopted a snapshot.
     let membership = readClusterMembership(files);
     for (let push = 0; push < pushCount; push++) {
-      membership = signNextMembership({ files, currentMembership: membership, admin, nowMs: cluster.clock.now() }, {});
+      const plan = planChange(membership.snapshot, { type: 'reissueCertificates' }, readSite(files));
+      membership = signNextMembership(
+        { files, currentMembership: membership, admin, nowMs: cluster.clock.now() },
+        plan,
+      );
       const times = await pushSnapshot(cluster, membership);
       logProgress(`the last of ${times.length} nodes after ${Math.round(Math.max(...times))} ms`);
       samples.push(...times);

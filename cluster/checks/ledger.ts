@@ -8,12 +8,14 @@ import { z } from 'zod';
 import { clusterNow, leaderFact, membersFact, presenceFact } from '../../actors/facts.ts';
 import { currentSnapshot } from '../../actors/membership/currentSnapshot.ts';
 import { askVerb } from '../../bus/askVerb.ts';
+import { toHex } from '../../protocol/bytes.ts';
 import type { Fix, HealthCheck } from '../../protocol/health.ts';
 import type { LedgerStatus } from '../../protocol/ledger/verbs.ts';
 import { stateText } from '../../protocol/supervisor/withoutSchemas.ts';
 import { flattenTree } from '../../runtime/observability/health.ts';
 import { deadline } from '../../timing/waiting.ts';
 import { messageOf } from '../errors.ts';
+import { applyCommand } from '../membership/nextStep.ts';
 import { isStoppedOrFailed, showLogFix, startChildFix } from '../status/health.ts';
 import { ledgerQuorum } from '../status/tolerance.ts';
 import { formatNameList } from '../status/view.ts';
@@ -162,7 +164,7 @@ export class LedgerMonitor implements Monitor {
     if (status?.votes !== true) return unknown('catching up');
     if (status.nextSet?.needsRecovery === true) {
       const reason = 'the ledger cannot commit blocks: too many of its validators were removed or have new keys';
-      const fix = { advice: 'authorise the current validators', command: ['ledger', 'recover'] };
+      const fix = { advice: 'authorise the current validators', command: this.#recoveryCommand(status.nextSet.keys) };
       return { ...problem('failed', reason, fix), needsRecovery: true };
     }
     if (!this.#isLeader || !this.#notCommittingFault.isPresent) return ok(`height ${status.height}`);
@@ -172,6 +174,13 @@ export class LedgerMonitor implements Monitor {
     if (this.#isMembershipExpired)
       return problem('failed', reason, { advice: 'renew the expired membership', command: ['membership', 'renew'] });
     return problem('failed', reason, statusFix('bring validators that are not voting back online; see'));
+  }
+
+  /** `membership apply` also finishes the rest of the change, but never signs a recovery with the system key. */
+  #recoveryCommand(keys: readonly string[]): string[] {
+    const validators = this.#node.system.facts.get(membersFact)?.validators ?? [];
+    const lostKeys = keys.filter((key) => validators.every(({ peerKey }) => toHex(peerKey) !== key));
+    return lostKeys.length >= ledgerQuorum(keys.length) ? ['ledger', 'recover'] : applyCommand;
   }
 
   /**

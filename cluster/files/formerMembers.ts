@@ -28,13 +28,6 @@ export const findUnrevokedMembers = (dir: string, snapshot: SnapshotFields) => {
   });
 };
 
-/** @param names the former members to revoke. Default: all. */
-export const withFormerMembersRevoked = (
-  dir: string,
-  snapshot: SnapshotFields,
-  names?: readonly string[],
-): Pick<SnapshotFields, 'revoked'> => {
-  const formerMembers = findUnrevokedMembers(dir, snapshot).filter(({ name }) => names?.includes(name) ?? true);
-  const keys = formerMembers.flatMap(({ keys }) => keys);
-  return keys.length === 0 ? {} : { revoked: [...new Set([...(snapshot.revoked ?? []), ...keys])] };
-};
+/** @param names the former members whose keys are wanted. Default: all. */
+export const findUnrevokedKeys = (dir: string, snapshot: SnapshotFields, names?: readonly string[]): string[] =>
+  findUnrevokedMembers(dir, snapshot).flatMap(({ keys, name }) => ((names?.includes(name) ?? true) ? keys : []));

@@ -5,36 +5,27 @@
  */
 
 import { existsSync } from 'node:fs';
-import { fromBase64, fromUtf8, toHex } from '../../protocol/bytes.ts';
-import type { IsochronError } from '../../protocol/errors.ts';
+import { fromBase64, fromUtf8 } from '../../protocol/bytes.ts';
+import { IsochronError } from '../../protocol/errors.ts';
 import { type Nkey, nkeyOf } from '../../protocol/identity/identity.ts';
 import { issueAdminProof } from '../../protocol/material.ts';
 import { type Envelope, envelopeSchema } from '../../protocol/membership/envelope.ts';
-import { nextParameterSettings } from '../../protocol/membership/nextParameters.ts';
-import { isCaExposed, plannedFields } from '../../protocol/membership/plan.ts';
-import { nextRebuild } from '../../protocol/membership/rebuild.ts';
+import type { ChangePlan } from '../../protocol/membership/plan.ts';
 import {
   type AdminBundle,
   decodeAdminBundle,
   encodeAdminBundle,
   isAdminBundle,
-  signSnapshot,
 } from '../../protocol/membership/sign.ts';
-import { isSuccessor, nextSnapshot, withRevokedGroupKey } from '../../protocol/membership/successor.ts';
-import { type Logins, type Snapshot, type SnapshotFields, snapshotSchema } from '../../protocol/membership/types.ts';
-import { verifySuccessor } from '../../protocol/membership/verify.ts';
+import { plannedSnapshot, signPlan } from '../../protocol/membership/signPlan.ts';
+import { type Logins, type SnapshotFields, snapshotSchema } from '../../protocol/membership/types.ts';
 import { decodeNkeySeed, nkeySigner } from '../../protocol/nkeys.ts';
-import { groupKeyOverlapEpochs, validatorsOf } from '../../protocol/tokens/groupKey.ts';
 import { FileError } from '../errors.ts';
 import type { VerifiedMembership } from '../membership/heldMembership.ts';
 import { type ClusterFiles, clusterPaths, readNkey } from './clusterFiles.ts';
-import { withFormerMembersRevoked } from './formerMembers.ts';
 import { readLoginPublicKeys } from './membershipFiles.ts';
 import { readText, withFileErrors } from './read.ts';
-import { listMemberServers } from './servers/newServer.ts';
 import { type CertificateOptions, nextCertificates } from './servers/nextCertificates.ts';
-import { configuredServerNames } from './servers/serverFile.ts';
-import { assertOwnAddress } from './servers/serverPlan.ts';
 import type { DealtShares } from './tokenKey.ts';
 import { type PendingFile, secretFile } from './write.ts';
 
@@ -81,20 +72,8 @@ interface SigningRequest extends CertificateOptions {
   readonly currentMembership: VerifiedMembership;
   readonly admin: Administrator;
   readonly nowMs: number;
-  /** Revokes the keys of all previous administrators. This requires the system key. */
-  readonly isHandOver?: boolean;
-  /** Makes a hand-over supersede even the memberships that this directory has never seen. */
-  readonly isRebuild?: boolean;
-  /** The membership that the cluster directory had when `files` was read. */
-  readonly stored?: Snapshot;
-  /** What to do with the parameters in `isochron.json`. By default, they are ignored. */
-  readonly parameters?: 'update' | 'bind';
   /** Keys that replace the current operator and viewer keys, which are revoked. */
-  readonly people?: LoginKeys;
-  /** Replaces the CA as a hand-over does. The token key must come with a new route secret. */
-  readonly replacesCa?: boolean;
-  /** Leaves the keys that the change replaces unrevoked, because their disk is known to be destroyed. */
-  readonly areOldKeysDestroyed?: boolean;
+  readonly people?: LoginKeys | undefined;
   /** A new token signing key, split into one share for each validator of the next membership. */
   readonly tokenKey?: DealtShares | undefined;
 }
@@ -104,44 +83,26 @@ interface SigningRequest extends CertificateOptions {
  * @throws FileError, which asks for the system key if it is required
  * @throws MembershipError if a handover has revoked this administrator
  */
-export const signNextMembership = (request: SigningRequest, change: Partial<SnapshotFields>): SignedMembership => {
+export const signNextMembership = (request: SigningRequest, plan: ChangePlan): SignedMembership => {
   const { admin, files, nowMs, people: userKeys, currentMembership, tokenKey } = request;
+  const current = currentMembership.snapshot;
   const paths = clusterPaths(files.dir);
-  assertFreeAddresses(request);
-  const plannedChange = {
-    ...change,
-    ...(tokenKey && plannedFields(tokenKey, { ...currentMembership.snapshot, ...change })),
-  };
-  const changedFields = {
-    ...plannedChange,
-    ...(tokenKey && { groupKey: tokenKey.groupKey, tokenShares: tokenKey.tokenShares }),
-    ...credentialFields(request, plannedChange),
-    ...(request.isRebuild && { rebuild: nextRebuild(currentMembership.snapshot, nowMs) }),
-  };
-  const fields = nextSnapshot(currentMembership.snapshot, nowMs, changedFields, request.areOldKeysDestroyed);
-  const newProof = renewAdminProof(request, fields);
+  const fields = { ...plannedSnapshot(current, plan, nowMs, tokenKey), ...credentialFields(request, plan.fields) };
+  const newProof = renewAdminProof(request, plan, fields);
   const proof = newProof ?? admin.proof ?? extractAdminProof(paths.membership, currentMembership.envelope);
-  const certificates = planCertificates(request, fields);
-  const parameterSettings = nextParameterSettings({
-    file: files.config,
-    current: currentMembership.snapshot.settings,
-    action: request.parameters,
-    stored: request.stored,
-    restored: request.membersFrom,
+  const certificates = nextCertificates({
+    ...request,
+    ...plan,
+    current,
+    next: fields,
+    system: hasSystemKey(files) ? loadSystemKey(files) : undefined,
+    hasNewRouteSecret: plan.secrets?.keepsRouteSecret === false,
   });
-  const settings = { ...parameterSettings, ...certificates.settings };
-  const envelope = signSnapshot({ ...fields, settings }, proof, nkeySigner(admin.seed));
-  const expectations = { systemKey: files.config.systemKey, clusterId: files.config.cluster };
-  const snapshot = checkNextMembership(paths, admin.file, () =>
-    verifySuccessor(
-      envelope,
-      { ...expectations, time: { atMs: nowMs, isSynchronized: true } },
-      currentMembership.snapshot,
-    ),
+  const settings = plan.parameters ? { ...plan.parameters, ...certificates.settings } : fields.settings;
+  const authority = { nowMs, proof, signer: nkeySigner(admin.seed), systemKey: files.config.systemKey };
+  const { envelope, snapshot } = checkNextMembership(paths, admin.file, () =>
+    signPlan(current, plan, { ...fields, settings }, authority),
   );
-  // Throws if the nodes would reject this snapshot. It is checked here because, if the cluster is stopped, no node can
-  // reject it before the files are overwritten.
-  isSuccessor(snapshot, currentMembership.snapshot);
   const bundleChanges = {
     ...(newProof === undefined ? {} : { adminSeed: admin.seed, adminProof: newProof }),
     ...(userKeys === undefined ? {} : { operatorSeed: userKeys.operator.seed }),
@@ -151,6 +112,7 @@ export const signNextMembership = (request: SigningRequest, change: Partial<Snap
     envelope,
     snapshot,
     drafts: [
+      ...(plan.isHandOver ? [secretFile(paths.key('admin'), `${admin.seed}\n`)] : []),
       ...credentialFiles,
       ...prepareAdminBundle(paths.adminBundle, bundleChanges),
       ...(tokenKey?.drafts ?? []),
@@ -163,37 +125,16 @@ export const signNextMembership = (request: SigningRequest, change: Partial<Snap
   };
 };
 
-/** A server that stays where it is needs no check, so that a cluster with an existing clash can be repaired. */
-const assertFreeAddresses = ({ currentMembership, files, servers = [] }: SigningRequest): void => {
-  const current = servers.length === 0 ? [] : listMemberServers(files, currentMembership.snapshot);
-  const next = [...servers, ...current.filter(({ name }) => !servers.some((server) => server.name === name))];
-  for (const server of servers)
-    if (!current.some(({ name, url }) => name === server.name && url === server.url)) assertOwnAddress(server, next);
-};
-
-const planCertificates = (request: SigningRequest, next: SnapshotFields) => {
-  const { currentMembership, files, isHandOver, replacesCa, tokenKey } = request;
-  const current = currentMembership.snapshot;
-  return nextCertificates({
-    ...request,
-    current,
-    next,
-    system: hasSystemKey(files) ? loadSystemKey(files) : undefined,
-    isCaExposed: isCaExposed(current, { ...next, isHandOver: isHandOver || replacesCa }, configuredServerNames(files)),
-    hasNewRouteSecret: tokenKey?.keepsRouteSecret === false,
-  });
-};
-
 /**
  * Returns the snapshot fields for new operator and viewer keys. The old keys are revoked, so that an administrator who
  * is unaware of this change cannot accidentally restore them.
  */
 const credentialFields = (
   { files, people: userKeys, currentMembership }: SigningRequest,
-  change: Partial<SnapshotFields>,
+  { revoked = [] }: Pick<SnapshotFields, 'revoked'>,
 ): Partial<SnapshotFields> => {
   if (userKeys === undefined) return {};
-  const { logins, revoked = [] } = currentMembership.snapshot;
+  const { logins } = currentMembership.snapshot;
   const hostFile = clusterPaths(files.dir).key('host');
   const replacedKeys = [
     ...Object.values<string>({ ...logins }),
@@ -203,7 +144,7 @@ const credentialFields = (
   const { host, operator, viewer } = userKeys;
   return {
     logins: { operator: operator.publicKey, viewer: viewer.publicKey, host: host.publicKey },
-    revoked: [...new Set([...(change.revoked ?? revoked), ...replacedKeys])],
+    revoked: [...new Set([...revoked, ...replacedKeys])],
   };
 };
 
@@ -243,7 +184,8 @@ export const loadSystemKey = (files: ClusterFiles): Nkey => {
  * undefined if the system key is unavailable, or if the admin key is not this directory's and may thus be outdated.
  */
 const renewAdminProof = (
-  { admin, files, isHandOver = false, currentMembership }: SigningRequest,
+  { admin, files, currentMembership }: SigningRequest,
+  { isHandOver }: ChangePlan,
   { issuedAtNs: fromNs, rebuild }: SnapshotFields,
 ): Envelope | undefined => {
   const { key } = clusterPaths(files.dir);
@@ -298,15 +240,14 @@ const requiredKeyByErrorCode: Readonly<Record<string, RequiredKey>> = {
  * @throws FileError
  */
 const checkNextMembership = <T>(
-  { key, membership }: ReturnType<typeof clusterPaths>,
+  { key }: ReturnType<typeof clusterPaths>,
   adminFile: string | undefined,
   check: () => T,
 ): T => {
   try {
-    return withFileErrors(membership, check);
+    return check();
   } catch (error) {
-    const code = error instanceof FileError ? (error.cause as Partial<IsochronError> | undefined)?.code : undefined;
-    const requiredKey = code && requiredKeyByErrorCode[code];
+    const requiredKey = error instanceof IsochronError && requiredKeyByErrorCode[error.code];
     if (!requiredKey) throw error;
     const { role, message } = requiredKey;
     const file = role === 'admin' && adminFile !== undefined ? adminFile : key(role);
@@ -319,63 +260,4 @@ const prepareAdminBundle = (file: string, changes: Partial<AdminBundle>): readon
   if (Object.keys(changes).length === 0 || !existsSync(file)) return [];
   const bundle: AdminBundle = withFileErrors(file, () => decodeAdminBundle(readText(file)));
   return [secretFile(file, `${encodeAdminBundle({ ...bundle, ...changes })}\n`)];
-};
-
-// ── Re-dealing the token key ──
-
-export interface RedealResult {
-  readonly cluster: string;
-  /** The absolute path of the cluster directory. */
-  readonly dir: string;
-  /** The sequence number of the new membership. */
-  readonly seq: number;
-  /** The public half of the new token key, in hex. */
-  readonly groupKey: string;
-  readonly threshold: number;
-  /** The signing threshold before the rotation, or null if it is unknown. */
-  readonly thresholdBefore: number | null;
-  readonly validators: number;
-  /** How long validators still accept tokens signed with the old key. */
-  readonly overlapMs: number;
-}
-
-interface RedealRequest {
-  readonly files: ClusterFiles;
-  /** The current membership. */
-  readonly currentMembership: VerifiedMembership;
-  /** The signing time in Unix milliseconds. */
-  readonly nowMs: number;
-  readonly tokenKey: DealtShares;
-  /** Whether the current key may have been stolen. It then has no grace period. */
-  readonly isRevoked?: boolean;
-}
-
-/**
- * Prepares a membership with a new token key, without writing anything.
- * @throws FileError without the admin key
- */
-export const redealCluster = ({
-  files,
-  currentMembership,
-  nowMs,
-  tokenKey,
-  isRevoked = false,
-}: RedealRequest): { readonly result: RedealResult; readonly next: SignedMembership } => {
-  const { dir, config, parameters } = files;
-  const { snapshot } = currentMembership;
-  const admin = readNkey(clusterPaths(dir).key('admin'));
-  const change = isRevoked ? withRevokedGroupKey({ ...snapshot, ...withFormerMembersRevoked(dir, snapshot) }) : {};
-  const next = signNextMembership({ files, currentMembership, admin, nowMs, tokenKey }, change);
-  const validators = validatorsOf(snapshot.members).map(({ name }) => name);
-  const redealResult = {
-    cluster: config.cluster,
-    dir,
-    seq: next.snapshot.seq,
-    groupKey: toHex(tokenKey.groupKey),
-    threshold: tokenKey.threshold,
-    thresholdBefore: tokenKey.thresholdBefore ?? null,
-    validators: validators.length,
-    overlapMs: isRevoked ? 0 : groupKeyOverlapEpochs(parameters) * snapshot.deltaTMs,
-  };
-  return { result: redealResult, next };
 };

@@ -5,7 +5,7 @@
 
 import { existsSync } from 'node:fs';
 import { fromHex, toHex } from '../../protocol/bytes.ts';
-import { type SecretsPlan, withPlannedRoutes } from '../../protocol/membership/plan.ts';
+import type { SecretsPlan } from '../../protocol/membership/secretsPlan.ts';
 import type { Member } from '../../protocol/membership/types.ts';
 import { type DealtTokenKey, dealTokenKey, defaultThreshold, validatorsOf } from '../../protocol/tokens/groupKey.ts';
 import type { Random } from '../../runtime/world/world.ts';
@@ -16,11 +16,7 @@ import { nodePaths } from './nodeFiles.ts';
 import { routeSecretBytes } from './servers/serverPlan.ts';
 import { type PendingFile, secretFile } from './write.ts';
 
-export interface DealtShares
-  extends DealtTokenKey,
-    Pick<SecretsPlan, 'keepsRouteSecret' | 'revokedKeys' | 'signsAlone'> {
-  /** The previous threshold, or undefined if it is unknown. */
-  readonly thresholdBefore: number | undefined;
+export interface DealtShares extends DealtTokenKey {
   /**
    * The key share files to write for validators whose other keys are on this machine. Every validator can also decrypt
    * its share from the membership.
@@ -41,19 +37,16 @@ export const dealShares = async (
   }: { readonly files: Pick<ClusterFiles, 'dir'>; readonly currentMembership: VerifiedMembership },
   members: readonly Member[],
   random: Random,
-  plan: SecretsPlan,
+  plan: Pick<SecretsPlan, 'routeSecret' | 'threshold'>,
 ): Promise<DealtShares> => {
   const { snapshot } = currentMembership;
-  const currentSecret = plan.keepsRouteSecret ? readRouteSecret(dir, snapshot) : undefined;
+  const currentSecret = plan.routeSecret === 'known' ? readRouteSecret(dir, snapshot) : undefined;
   const dealtSecret = currentSecret ?? toHex(random.bytes(routeSecretBytes));
   const tokenKey = await dealTokenKey(members, (length) => random.bytes(length), plan.threshold, fromHex(dealtSecret));
-  const tokenShares = withPlannedRoutes(snapshot, { members }, plan, tokenKey.tokenShares, currentSecret !== undefined);
   const drafts = validatorsOf(members)
     .filter(({ name }) => existsSync(nodePaths(clusterPaths(dir).node(name)).kexKey))
     .map(({ name }) => secretFile(shareFile(dir, name), tokenKey.shares.get(name) ?? ''));
-  const routeSecret = tokenShares.routes === tokenKey.tokenShares.routes ? dealtSecret : undefined;
-  const { keepsRouteSecret, revokedKeys, signsAlone, thresholdBefore } = plan;
-  return { ...tokenKey, tokenShares, keepsRouteSecret, revokedKeys, signsAlone, thresholdBefore, drafts, routeSecret };
+  return { ...tokenKey, drafts, routeSecret: plan.routeSecret === 'copied' ? undefined : dealtSecret };
 };
 
 const shareFile = (dir: string, name: string): string => nodePaths(clusterPaths(dir).node(name)).matShare;

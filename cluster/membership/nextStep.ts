@@ -1,64 +1,37 @@
 /**
- * Derives what is still due after a membership change from the health checks of the validators and `isochron up`.
- * `status` and the web UI show the step, and `membership apply` performs it. An incomplete observation means "wait".
+ * Derives what is still due after a membership change from the reports of the validators and `isochron up`. `status`
+ * and the web UI show the step, and `membership apply` performs it. An incomplete observation means "wait".
  */
-import type { Finding, HealthCheck } from '../../protocol/health.ts';
+import type { Finding } from '../../protocol/health.ts';
 import { formatNameList } from '../status/view.ts';
-
-export type ValidatorCheck = HealthCheck & { readonly reporter: string };
-
-export const reloadCheckName = 'server configuration';
-export const addressCheckName = 'server address';
+import type { ClusterReports } from './reports.ts';
 
 interface DueStep {
   /** `repair` needs the operator, while `wait` and `moveData` do not. */
   readonly type: 'repair' | 'wait' | 'moveData' | 'recoverLedger' | 'rotateRouteSecret';
   readonly reason: string;
+  /** The command that performs the step. */
+  readonly command?: readonly string[];
 }
 
 export type MembershipStep = DueStep | { readonly type: 'done' };
 
-export const reloadStep = (checks: readonly ValidatorCheck[]): DueStep | undefined => {
-  const reloads = checks.filter(({ name }) => name === reloadCheckName);
-  const failure = reloads.find(({ reason }) => reason !== undefined);
-  if (failure !== undefined) return { type: 'repair', reason: `${failure.reporter}: ${failure.reason}` };
-  return reloads.length === 0 ? undefined : { type: 'wait', reason: 'the nats-servers are reloading' };
-};
+export const applyCommand = ['membership', 'apply'];
 
-const ledgerStep = (checks: readonly ValidatorCheck[]): MembershipStep | undefined =>
-  checks.some(({ needsRecovery }) => needsRecovery)
-    ? { type: 'recoverLedger', reason: 'the ledger is paused until its new validators are authorised' }
-    : undefined;
+export const reloadStep = ({ isReloading, reloadProblem }: ClusterReports): DueStep | undefined => {
+  if (reloadProblem !== undefined) return { type: 'repair', reason: reloadProblem };
+  return isReloading ? { type: 'wait', reason: 'the nats-servers are reloading' } : undefined;
+};
 
 /** The CA is replaced together with the route secret. */
-const caStep = (checks: readonly ValidatorCheck[]) => {
-  const reason = checks.find(({ needsNewCa }) => needsNewCa)?.reason;
-  return reason === undefined ? undefined : ({ type: 'rotateRouteSecret', reason } as const);
-};
-
-const routeSecretStep = (checks: readonly ValidatorCheck[]) => {
-  const exposure = checks.find(({ routeSecret }) => routeSecret !== undefined)?.routeSecret;
-  if (exposure === undefined) return caStep(checks);
-  const reason = `the route secret is still known to the removed ${formatNameList(exposure.formerHolders)}`;
-  const placements = checks.filter(({ name }) => name === 'jetstream').map(({ placement }) => placement);
+const routeSecretStep = ({ caProblem, exposure }: ClusterReports): DueStep | undefined => {
+  const names = exposure && formatNameList(exposure.formerHolders);
+  const reason = names === undefined ? caProblem : `the route secret is still known to the removed ${names}`;
+  if (reason === undefined) return undefined;
   // A new secret disconnects the removed server, so its data must have moved first.
-  const isDrained =
-    placements.length > 0 &&
-    placements.every((placement) => placement?.isSettled && placement.validatorSet === exposure.validatorSet);
-  return isDrained
-    ? ({ type: 'rotateRouteSecret', reason } as const)
-    : ({ type: 'wait', reason: `${reason}, and can be replaced once the stored data has moved` } as const);
-};
-
-const storageStep = (checks: readonly ValidatorCheck[]): MembershipStep | undefined => {
-  const check = checks.find(({ name, placement }) => name === 'jetstream' && !placement?.isSettled);
-  return check && { type: 'moveData', reason: check.reason ?? check.warning ?? 'the stored data is moving' };
-};
-
-/** Describes a further change that needs its own command. It does not keep another change from being complete. */
-export const findDueChange = (checks: readonly ValidatorCheck[]): string | undefined => {
-  const check = checks.find(({ needsAdministrator }) => needsAdministrator);
-  return check && `${check.reporter}: ${check.reason}`;
+  return exposure?.isDrained === false
+    ? { type: 'wait', reason: `${reason}, and can be replaced once the stored data has moved` }
+    : { type: 'rotateRouteSecret', reason, command: applyCommand };
 };
 
 /** A validator that must start from the directory that `replace` has prepared. */
@@ -67,34 +40,31 @@ export interface Replacement {
   readonly rank: number;
 }
 
-/** The old node can report until it learns that it has been replaced. */
-export const replacementStep = (
-  { name, rank }: Replacement,
-  checks: readonly ValidatorCheck[],
-): MembershipStep | undefined => {
-  const isOld = checks.some(({ installedRank = rank, reporter }) => reporter === name && installedRank < rank);
-  return isOld ? { type: 'wait', reason: `${name} is still running from its old directory` } : undefined;
-};
-
 /** @param validators the validators whose reports are required */
 export const nextMembershipStep = (
   validators: readonly string[],
-  checks: readonly ValidatorCheck[],
+  reports: ClusterReports,
+  replacement?: Replacement,
 ): MembershipStep => {
-  const silentNames = validators.filter((name) => !checks.some(({ reporter }) => reporter === name));
-  const reload = reloadStep(checks);
+  const { addressProblem, installedRanks, isSettled, recoveryCommand: command, responding, storageProblem } = reports;
+  // The old node can report until it learns that it has been replaced.
+  const oldNode = installedRanks.find(({ name, rank }) => name === replacement?.name && rank < replacement.rank);
+  if (oldNode !== undefined) return { type: 'wait', reason: `${oldNode.name} is still running from its old directory` };
+  const reload = reloadStep(reports);
   if (reload !== undefined) return reload;
+  const silentNames = validators.filter((name) => !responding.includes(name));
   if (silentNames.length > 0)
     return { type: 'wait', reason: `there is no response from ${formatNameList(silentNames)}` };
-  const formerMachine = checks.find(({ name }) => name === addressCheckName);
-  if (formerMachine !== undefined)
-    return { type: 'wait', reason: `${formerMachine.reporter}: ${formerMachine.reason}` };
-  return ledgerStep(checks) ?? routeSecretStep(checks) ?? storageStep(checks) ?? { type: 'done' };
+  if (addressProblem !== undefined) return { type: 'wait', reason: addressProblem };
+  if (command !== undefined)
+    return { type: 'recoverLedger', reason: 'the ledger is paused until its new validators are authorised', command };
+  const moveData = { type: 'moveData', reason: storageProblem ?? 'the stored data is moving' } as const;
+  return routeSecretStep(reports) ?? (isSettled === false ? moveData : { type: 'done' });
 };
 
 /** Returns the finding for a due rotation. The other steps come from checks that are findings themselves. */
-export const routeSecretFindings = (checks: readonly ValidatorCheck[]): readonly Finding[] => {
-  const step = routeSecretStep(checks);
-  const fix = { advice: 'finish the change on the admin workstation', command: ['membership', 'apply'] };
+export const routeSecretFindings = (reports: ClusterReports): readonly Finding[] => {
+  const step = routeSecretStep(reports);
+  const fix = { advice: 'finish the change on the admin workstation', command: applyCommand };
   return step === undefined ? [] : [{ status: 'warning', cause: step.reason, fix }];
 };

@@ -2,12 +2,12 @@
 import { askVerb } from '../../bus/askVerb.ts';
 import type { Bus } from '../../bus/bus.ts';
 import { ignoreIsochronError } from '../../protocol/errors.ts';
-import type { HealthCheck } from '../../protocol/health.ts';
 import { validatorSetId } from '../../protocol/membership/servers.ts';
 import { type Snapshot, validatorNamesOf } from '../../protocol/membership/types.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { pollUntil } from '../../timing/waiting.ts';
-import { reloadStep, type ValidatorCheck } from './nextStep.ts';
+import { reloadStep } from './nextStep.ts';
+import { type ClusterReports, readReports, type ValidatorCheck } from './reports.ts';
 
 const requestTimeoutMs = 2_000;
 const pollIntervalMs = 500;
@@ -18,71 +18,52 @@ const observationTimeoutMs = 5_000;
 
 type Waiter = { readonly clock: Clock; readonly signal: AbortSignal };
 
-/** Returns the checks of `host` and of the validators that respond, without placements of other memberships. */
-export const fetchChecks = async (bus: Pick<Bus, 'ask'>, snapshot: Snapshot): Promise<readonly ValidatorCheck[]> => {
+/** Returns the reports of `host` and of the validators that respond. */
+export const fetchReports = async (bus: Pick<Bus, 'ask'>, snapshot: Snapshot): Promise<ClusterReports> => {
   const fetchFrom = async (reporter: string): Promise<readonly ValidatorCheck[]> => {
     const request = askVerb(bus, reporter, 'supervisor.tree', {}, { timeoutMs: requestTimeoutMs });
     const { checks = [] } = (await request.catch(ignoreIsochronError)) ?? {};
-    return checks.map(({ placement, ...check }) => ({
-      ...check,
-      reporter,
-      ...(placement?.validatorSet === validatorSetId(snapshot) && { placement }),
-    }));
+    return checks.map((check) => ({ ...check, reporter }));
   };
-  return (await Promise.all([...validatorNamesOf(snapshot), 'host'].map(fetchFrom))).flat();
+  const checks = await Promise.all([...validatorNamesOf(snapshot), 'host'].map(fetchFrom));
+  return readReports(checks.flat(), validatorSetId(snapshot));
 };
 
-const storageChecksOf = (checks: readonly HealthCheck[]) => checks.filter(({ name }) => name === 'jetstream');
-
-/** Fetches the checks, and waits briefly for validators that are still observing the placement. */
-export const fetchValidatorChecks = async ({ clock, signal }: Waiter, bus: Bus, snapshot: Snapshot) => {
-  let checks: readonly ValidatorCheck[] = [];
-  const isObserved = async (): Promise<boolean> => {
-    checks = await fetchChecks(bus, snapshot);
-    return storageChecksOf(checks).every(({ placement, status }) => placement !== undefined && status !== 'unknown');
-  };
-  await pollUntil(clock, isObserved, { intervalMs: pollIntervalMs, timeoutMs: observationTimeoutMs, signal });
-  return checks;
-};
-
-/** Waits until the data is where this membership needs it. Returns undefined then, and otherwise the obstacle. */
-export const waitForPlacement = async (
+/** Fetches the reports until they are conclusive or the time is up, and returns the last ones. */
+export const awaitReports = async (
   { clock, signal }: Waiter,
   bus: Bus,
   snapshot: Snapshot,
-): Promise<string | undefined> => {
-  let checks: readonly HealthCheck[] = [];
-  const isSettled = async (): Promise<boolean> => {
-    checks = storageChecksOf(await fetchChecks(bus, snapshot));
-    return checks.length > 0 && checks.every(({ placement }) => placement?.isSettled);
+  isConclusive = ({ isObserving }: ClusterReports) => !isObserving,
+  polling = { intervalMs: pollIntervalMs, timeoutMs: observationTimeoutMs },
+): Promise<ClusterReports> => {
+  let reports = readReports([]);
+  const refresh = async (): Promise<boolean> => {
+    reports = await fetchReports(bus, snapshot);
+    return isConclusive(reports);
   };
-  if (await pollUntil(clock, isSettled, { intervalMs: pollIntervalMs, timeoutMs: moveTimeoutMs, signal })) return;
-  const [obstacle] = checks.flatMap(({ reason, warning }) => reason ?? warning ?? []);
-  return obstacle ?? 'too few validators are responding';
+  await pollUntil(clock, refresh, { ...polling, signal });
+  return reports;
 };
 
-const reloadPollMs = 100;
-const reloadTimeoutMs = 15_000;
+/** Waits until the data is where this membership needs it. Returns undefined then, and otherwise the obstacle. */
+export const waitForPlacement = async (waiter: Waiter, bus: Bus, snapshot: Snapshot): Promise<string | undefined> => {
+  const polling = { intervalMs: pollIntervalMs, timeoutMs: moveTimeoutMs };
+  const reports = await awaitReports(waiter, bus, snapshot, ({ isSettled }) => isSettled === true, polling);
+  return reports.isSettled ? undefined : (reports.storageProblem ?? 'too few validators are responding');
+};
+
+const reloadPolling = { intervalMs: 100, timeoutMs: 15_000 };
 
 /**
  * Waits until the nats-servers have reloaded. Returns the obstacle, if there is one, and the validators whose result is
  * unknown.
  * @param expectedNames the validators that have accepted the change. A reload can disconnect them briefly.
  */
-export const awaitReloads = async (
-  { clock, signal }: Waiter,
-  bus: Bus,
-  snapshot: Snapshot,
-  expectedNames: readonly string[],
-) => {
-  let step: ReturnType<typeof reloadStep>;
-  let silentNames = expectedNames;
-  const isDecided = async (): Promise<boolean> => {
-    const checks = await fetchChecks(bus, snapshot);
-    step = reloadStep(checks);
-    silentNames = expectedNames.filter((name) => !checks.some(({ reporter }) => reporter === name));
-    return step === undefined ? silentNames.length === 0 : step.type !== 'wait';
-  };
-  await pollUntil(clock, isDecided, { intervalMs: reloadPollMs, timeoutMs: reloadTimeoutMs, signal });
-  return { reason: step?.reason, silentNames };
+export const awaitReloads = async (waiter: Waiter, bus: Bus, snapshot: Snapshot, expectedNames: readonly string[]) => {
+  const silentNamesIn = ({ responding }: ClusterReports) => expectedNames.filter((name) => !responding.includes(name));
+  const isDecided = (reports: ClusterReports): boolean =>
+    reports.isReloading ? reports.reloadProblem !== undefined : silentNamesIn(reports).length === 0;
+  const reports = await awaitReports(waiter, bus, snapshot, isDecided, reloadPolling);
+  return { reason: reloadStep(reports)?.reason, silentNames: silentNamesIn(reports) };
 };

@@ -2,31 +2,38 @@
  * Detects a membership that exists only in the cluster directory. Nodes fetch a change from each other, so at least one
  * of them must receive it from a command, unless the whole cluster runs from that directory.
  */
-import { existsSync } from 'node:fs';
+import { existsSync, readdirSync } from 'node:fs';
 import { isLoopback } from '../../bus/nats/servers.ts';
 import { toHex } from '../../protocol/bytes.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import type { Finding } from '../../protocol/health.ts';
+import { isLocalCluster, type Site } from '../../protocol/membership/observation.ts';
 import { mayBeNewer } from '../../protocol/membership/successor.ts';
 import { type Snapshot, validatorNamesOf } from '../../protocol/membership/types.ts';
 import type { OperatorConnection } from '../connect.ts';
 import { type ClusterFiles, clusterPaths, readClusterFiles, readClusterMembership } from '../files/clusterFiles.ts';
 import { nodePaths } from '../files/nodeFiles.ts';
 import { hostAndPort } from '../files/servers/addresses.ts';
+import { configuredServerNames } from '../files/servers/serverFile.ts';
 import { fetchSummaries } from './conflicts.ts';
 import type { PushResult } from './heldMembership.ts';
 
 /** Returns the arguments of the command that sends the directory's membership to the nodes. */
 export const pushCommandWords = (dir: string): string[] => ['membership', 'push', clusterPaths(dir).membership];
 
-/** A cluster on loopback addresses has no nodes on other machines. */
-const isLocalCluster = ({ config: { nats } }: ClusterFiles): boolean =>
-  (nats.servers ?? [nats.url]).every((url) => isLoopback(hostAndPort(url).host));
+export const readSite = (files: Pick<ClusterFiles, 'config' | 'dir'>): Site => {
+  const { node, nodes } = clusterPaths(files.dir);
+  const urls = files.config.nats.servers ?? [files.config.nats.url];
+  return {
+    configuredServers: configuredServerNames(files).map((name, index) => ({ name, url: urls[index] ?? '' })),
+    localNames: (existsSync(nodes) ? readdirSync(nodes) : []).filter((name) => existsSync(nodePaths(node(name)).store)),
+    isLoopback: urls.every((url) => isLoopback(hostAndPort(url).host)),
+  };
+};
 
 /** Checks whether a validator has run from the cluster directory. It may have been deployed elsewhere since. */
 export const runsFromDirectory = (files: ClusterFiles, snapshot: Snapshot): boolean =>
-  isLocalCluster(files) ||
-  validatorNamesOf(snapshot).some((name) => existsSync(nodePaths(clusterPaths(files.dir).node(name)).store));
+  isLocalCluster(readSite(files), validatorNamesOf(snapshot));
 
 /**
  * Checks whether a change has no way to reach the validators. A node that is removed or gets new keys cannot pass the
@@ -45,7 +52,7 @@ export const isUndelivered = (
   return (
     remaining.some(({ role }) => role === 'validator') &&
     !remaining.some(({ name }) => confirmedNames.has(name)) &&
-    !isLocalCluster(files)
+    !readSite(files).isLoopback
   );
 };
 

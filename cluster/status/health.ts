@@ -23,7 +23,8 @@ import {
 } from '../../protocol/health.ts';
 import { crashLoopsOf } from '../../protocol/supervisor/problems.ts';
 import type { TreeNode } from '../../protocol/supervisor/verbs.ts';
-import { reloadCheckName, routeSecretFindings } from '../membership/nextStep.ts';
+import { routeSecretFindings } from '../membership/nextStep.ts';
+import { readReports, reloadCheckName } from '../membership/reports.ts';
 import { ledgerQuorum, toleranceOf } from './tolerance.ts';
 import {
   allRespondingText,
@@ -275,9 +276,9 @@ const timeHealth = (view: ClusterView): ComponentResult => {
   const startValidatorFix = { advice: 'start a validator, or restore the connection to one', command: ['ps'] };
   const findings = [
     ...(leader === null ? [{ cause: 'no leader', fix: startValidatorFix }] : []),
-    ...timeDisagreements(view).map((cause) => ({
-      cause,
-      fix: /\bstranded\b/.test(cause) ? strandedFix : compareEpochsFix,
+    ...timeDisagreements(view).map(({ node, text }) => ({
+      cause: text,
+      fix: node.isStranded ? strandedFix : compareEpochsFix,
     })),
   ];
   // Stopped election and beacon actors are reported only if there is a time problem, which they probably caused.
@@ -306,7 +307,7 @@ const routesHealth = (view: ClusterView): ComponentResult => {
   const findings = [
     ...serverFindings,
     ...groupFindings(reports.filter(({ needsNewCa, routeSecret }) => routeSecret === undefined && !needsNewCa)),
-    ...routeSecretFindings([...reports, ...collectReports(view, 'nodes')]),
+    ...routeSecretFindings(readReports([...reports, ...collectReports(view, 'nodes')])),
   ];
   const routeReports = reports.filter(({ name }) => name === 'routes');
   return {

@@ -195,21 +195,22 @@ export const disagreements = (view: ClusterView, includeErrorCodes = true): read
   return [
     ...(leaderOf(view).leader === null ? ['no leader'] : []),
     ...partitionProblems(view),
-    ...timeDisagreements(view),
+    ...timeDisagreements(view).map(({ text }) => text),
     ...describeAbsentNodes(view, includeErrorCodes).map(({ text }) => text),
   ];
 };
 
 /** Describes how each responding node's view of the cluster time differs from the leader's. */
-export const timeDisagreements = (view: ClusterView): readonly string[] => {
+export const timeDisagreements = (view: ClusterView) => {
   const { leader, term } = leaderOf(view);
   const referenceEpoch =
     view.nodes.find(({ name }) => name === leader)?.epoch ?? view.nodes.flatMap(({ epoch }) => epoch ?? [])[0];
-  return problemSentences(
-    view.nodes.map((node) => ({
-      name: node.name,
-      problem: describeStranding(view, node) ?? describeDisagreement(view, node, referenceEpoch, { leader, term }),
-    })),
+  return groupProblems(
+    view.nodes.map((node) => {
+      const stranding = describeStranding(view, node);
+      const problem = stranding ?? describeDisagreement(view, node, referenceEpoch, { leader, term });
+      return { name: node.name, problem, isStranded: stranding !== undefined };
+    }),
   );
 };
 

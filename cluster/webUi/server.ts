@@ -7,6 +7,7 @@ import { createServer, type IncomingMessage, type ServerResponse } from 'node:ht
 import type { Socket } from 'node:net';
 import { join } from 'node:path';
 import { IsochronError } from '../../protocol/errors.ts';
+import type { Site } from '../../protocol/membership/observation.ts';
 import { Connections, jsonResponse, listenOnPort } from '../../runtime/observability/http.ts';
 import { parseQuery, type RequestContext, type Route, serveRoutes } from '../../runtime/observability/httpRoutes.ts';
 import { withoutSecrets } from '../../runtime/observability/log/redact.ts';
@@ -16,9 +17,9 @@ import { deadline } from '../../timing/waiting.ts';
 import { stateDirectory } from '../clusterRecords.ts';
 import { systemCodeOf } from '../errors.ts';
 import { type ClusterFiles, clusterPaths, readNkey } from '../files/clusterFiles.ts';
-import { configuredServerNames } from '../files/servers/serverFile.ts';
 import type { Caller, FoundCluster } from '../findCluster.ts';
 import { LogReader } from '../logs/logReader.ts';
+import { readSite } from '../membership/undelivered.ts';
 import { hasLoopbackHost, isSameOrigin, OriginError, toHttpErrorResponse } from '../service/requests.ts';
 import { watchingDevices } from '../status/deviceViews.ts';
 import type { Gatherer } from '../status/gather.ts';
@@ -61,7 +62,7 @@ export const serveClusterWebUi = async (
   const timeline = async () => recorder?.history() ?? fetchTimeline(clock, locate().record?.console);
   const logs = (id: string, sinceMs: number): readonly LogLine[] =>
     readLogs(clusterPaths(files.dir).logs, id, Math.max(sinceMs, clock.now() - logWindowMs));
-  const cluster = { name, systemKey, jetStreamNodes: configuredServerNames(files), history: { timeline, logs } };
+  const cluster = { name, systemKey, readSite: () => readSite(files), history: { timeline, logs } };
   const upstream = clusterUpstream(name, locate);
   return serveUntilExit(caller, { cluster, role, getUpstream: () => upstream, port });
 };
@@ -154,7 +155,7 @@ interface WebUiOptions {
     | {
         readonly name: string;
         readonly systemKey: string;
-        readonly jetStreamNodes: readonly string[];
+        readonly readSite: () => Site;
         readonly history: ClusterHistory;
       }
     | undefined;
@@ -266,7 +267,7 @@ const describeServer = (
   role: hasAccessToken(request) ? role : null,
   cluster: cluster?.name ?? null,
   systemKey: cluster?.systemKey ?? null,
-  jetStreamNodes: cluster?.jetStreamNodes ?? [],
+  site: cluster?.readSite(),
   server: getUpstream?.()?.server,
   hasFolders: folders !== undefined,
 });

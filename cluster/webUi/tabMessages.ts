@@ -2,9 +2,11 @@
  * The JSON messages between a browser tab and the web UI's server, on the WebSocket `bus`. A tab names a node and a
  * method or topic. It never names a subject or a sender, so it cannot choose its role.
  */
+
 import { z } from 'zod';
 import { nodeName, type RpcMethodTable } from '../../protocol/declaration.ts';
 import type { ErrorDetails } from '../../protocol/errors.ts';
+import type { Site } from '../../protocol/membership/observation.ts';
 import { supervisorMethods } from '../../protocol/supervisor/verbs.ts';
 import { verbs } from '../../protocol/verbs.ts';
 
@@ -19,8 +21,8 @@ export interface ServerInfo {
   readonly cluster: string | null;
   /** The public system key, which authorises the cluster's administrator. */
   readonly systemKey: string | null;
-  /** The validators that store the cluster's JetStream data. */
-  readonly jetStreamNodes: readonly string[];
+  /** The cluster's layout, for planning membership changes. */
+  readonly site?: Site | undefined;
   /** Where the applications run, if the UI shows them instead of a cluster. */
   readonly server?: string | undefined;
   /** Whether the UI shows synced folders. */

@@ -1,5 +1,6 @@
 /** Derives from the membership which validators store data, and how many replicas each stream has. */
 import { toServerUrls } from './multiaddr.ts';
+import type { ServerAddress } from './observation.ts';
 import { type Member, MembershipError } from './types.ts';
 
 type MemberList = { readonly members: readonly Member[] };
@@ -34,3 +35,15 @@ export const assertKeepsServer = (configuredNames: readonly string[], previous: 
     `${lastValidator.name} is the last validator that stores JetStream data, such as keyed actors and singletons. First add another validator with --server. If the machine has failed or was stolen, use isochron replace instead`,
   );
 };
+
+const natsPortDefault = '4222';
+
+const hostAndPortOf = (url: string): string => `${new URL(url).hostname}:${new URL(url).port || natsPortDefault}`;
+
+/** Describes the first of these servers whose address belongs to another validator's server too. */
+export const findAddressClash = (servers: readonly ServerAddress[], others = servers): string | undefined =>
+  servers.flatMap(({ name, url }) =>
+    others
+      .filter((other) => other.name !== name && hostAndPortOf(other.url) === hostAndPortOf(url))
+      .map((rival) => `${rival.name} and ${name} would have the same address, ${url}`),
+  )[0];

@@ -21,16 +21,8 @@ const highestRank = 255;
 /** Returns the two public keys with which a member logs in and signs, which are revoked together. */
 export const loginKeysOf = ({ natsKey, peerId }: Member): readonly string[] => [peerId, natsKey];
 
-/**
- * Returns the fields of the snapshot that follows `current`, with `change` applied, ready for signing.
- * @param areOldKeysDestroyed whether the keys that the change replaces no longer exist, and need no revocation
- */
-export const nextSnapshot = (
-  current: Snapshot,
-  nowMs: number,
-  change: Partial<SnapshotFields>,
-  areOldKeysDestroyed = false,
-): SnapshotFields => {
+/** Returns the fields of the snapshot that follows `current`, with `change` applied, ready for signing. */
+export const nextSnapshot = (current: Snapshot, nowMs: number, change: Partial<SnapshotFields>): SnapshotFields => {
   const { adminProof: _proof, hash: prevHash, issuerPeerId: _issuer, weight: _weight, ...fields } = current;
   const nowNs = BigInt(Math.floor(nowMs)) * nsPerMs;
   // A rebuild wins by its generation, so it need not inherit the date of a cluster whose time was ahead.
@@ -40,15 +32,14 @@ export const nextSnapshot = (
   // The new snapshot gets the same lifetime as the current one.
   const { expiresAtNs } = fields;
   const expiry = expiresAtNs === undefined ? {} : { expiresAtNs: issuedAtNs + expiresAtNs - fields.issuedAtNs };
-  const next = { ...fields, ...expiry, issuedAtNs, seq: current.seq + 1, prevHash, ...change };
-  return areOldKeysDestroyed ? next : { ...next, ...withReplacedKeysRevoked(current, next) };
+  return { ...fields, ...expiry, issuedAtNs, seq: current.seq + 1, prevHash, ...change };
 };
 
 /**
  * New keys end the old ones. Whichever command or edit gives a member's name other keys, the previous keys are
  * revoked, because the disk that holds them is no longer accounted for.
  */
-const withReplacedKeysRevoked = (
+export const withReplacedKeysRevoked = (
   current: Pick<SnapshotFields, 'members'>,
   { members, revoked = [] }: Pick<SnapshotFields, 'members' | 'revoked'>,
 ): Pick<SnapshotFields, 'revoked'> => {
@@ -123,7 +114,7 @@ export const withRevokedMember = (current: SnapshotFields, name: string): Member
 };
 
 /**
- * Removes a member permanently. A validator's keys are revoked by the plan of the change (`plan.ts`), once its data is safe.
+ * Removes a member permanently. A validator's keys are revoked by the plan of the change (`secretsPlan.ts`), once its data is safe.
  * @throws MembershipError for an unknown name or the last validator
  */
 export const withRemovedMember = (current: SnapshotFields, name: string): MemberChanges =>

@@ -291,9 +291,10 @@ it("says so if the operator's key file holds the viewer's key", async () => {
 it('refuses to remove the last validator that stores JetStream data', async () => {
   const page = await open(`${viewer}&view=members`);
   const about = await (await page.request.get(new URL('about', viewer).href)).json();
-  expect(about.jetStreamNodes).toEqual(['validator-1', 'validator-2']);
+  expect(about.site.configuredServers).toMatchObject([{ name: 'validator-1' }, { name: 'validator-2' }]);
+  const site = { ...about.site, configuredServers: about.site.configuredServers.slice(0, 1) };
   // The page is told that validator-2 was added later, which saves starting a third validator.
-  await page.route('**/about', (route) => route.fulfill({ json: { ...about, jetStreamNodes: ['validator-1'] } }));
+  await page.route('**/about', (route) => route.fulfill({ json: { ...about, site } }));
   await page.reload();
   await page.getByRole('button', { name: 'Change members' }).click();
   await page.getByLabel('Admin bundle').fill(readFileSync(join(dir, 'admin-bundle.txt'), 'utf8'));

@@ -201,11 +201,14 @@ const onkeydown = (event: KeyboardEvent): void => {
       {#key router.actor}
         <ActorPage {router} connection={session.connected} id={router.actor} rows={clusterRows} theme={theme.current} />
       {/key}
-    {:else if view === 'members' && session.serverInfo?.systemKey != null && session.serverInfo.cluster != null}
+    {:else if view === 'members' &&
+      session.serverInfo?.site &&
+      session.serverInfo.systemKey &&
+      session.serverInfo.cluster}
       <MembersView
         bus={session.connected.bus}
         clusterIdentity={{ cluster: session.serverInfo.cluster, systemKey: session.serverInfo.systemKey }}
-        jetStreamNodes={session.serverInfo.jetStreamNodes}
+        site={session.serverInfo.site}
         {administrator}
         onadministrator={(next) => (administrator = next)}
       />

@@ -12,11 +12,12 @@ import { type CreatedCluster, makeCluster, type NewCluster } from '../../../clus
 import { sealPlainKeys } from '../../../cluster/files/plainKeys.ts';
 import { readText } from '../../../cluster/files/read.ts';
 import { hostAndPort } from '../../../cluster/files/servers/addresses.ts';
-import { assertOwnAddress, planServer, type ServerEndpoint } from '../../../cluster/files/servers/serverPlan.ts';
+import { planServer, type ServerEndpoint } from '../../../cluster/files/servers/serverPlan.ts';
 import { websocketListenersOf } from '../../../cluster/files/servers/websocketListeners.ts';
 import { planLocalServers, publicAddress } from '../../../cluster/host/servers/ports.ts';
 import { fromHex } from '../../../protocol/bytes.ts';
 import { macWithColons, readMac, validateSenderMac } from '../../../protocol/mac.ts';
+import { findAddressClash } from '../../../protocol/membership/servers.ts';
 import { fieldParameters, type Parameters, type Preset, parseParameters } from '../../../protocol/parameters.ts';
 import { isName } from '../../../protocol/roles.ts';
 import type { Arguments } from '../../arguments.ts';
@@ -111,8 +112,8 @@ const parseServers = (
   if (servers.length === 1) return { url, websocketPort };
   if (servers.length > validators)
     throw new UsageError(`--nats: expected at most one server per validator (${validators} in total), got '${urls}'`);
-  const namedServers = servers.map((server, index) => ({ ...server, name: `validator-${index + 1}` }));
-  for (const server of namedServers) assertOwnAddress(server, namedServers);
+  const clash = findAddressClash(servers.map((server, index) => ({ ...server, name: `validator-${index + 1}` })));
+  if (clash !== undefined) throw new UsageError(clash);
   return { url, websocketPort, servers };
 };
 

@@ -27,7 +27,7 @@ import { writeFilesAtomic } from '../../../cluster/files/write.ts';
 import { commandFor, findCluster } from '../../../cluster/findCluster.ts';
 import { pushToNode } from '../../../cluster/membership/heldMembership.ts';
 import { type Membership, openMembership, replaceMembership } from '../../../cluster/membership/members.ts';
-import { fetchValidatorChecks, waitForPlacement } from '../../../cluster/membership/placement.ts';
+import { awaitReports, waitForPlacement } from '../../../cluster/membership/placement.ts';
 import { findLossyServers } from '../../../cluster/status/servers.ts';
 import { findDeniedMethods, renewPermissions } from '../../../cluster/status/singleServer.ts';
 import { hasOutdatedSyncSetting, inspectClusterStorage } from '../../../cluster/status/storage.ts';
@@ -39,7 +39,7 @@ import { deployedKeysChecks } from '../../doctor/deployedKeys.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import { formatCount } from '../../render/text.ts';
 import { confirmAndApplyMembership, pushResultLines, reportDelivery } from '../membership/signedChange.ts';
-import { loadAdministrator, observeThreshold, signChange } from '../membership/signing.ts';
+import { observeThreshold, prepareChange } from '../membership/signing.ts';
 import { planParameters } from './upgradeParameters.ts';
 
 interface OutdatedReport {
@@ -79,7 +79,7 @@ export const run = async (context: Context, args: Arguments<'upgrade'>): Promise
     return report(emptyOutdatedReport, [], await findRemainingSteps(context, membership, args.check));
   if (args.check) return report(plan.outdated, plan.lines, [commandFor(context, files.dir, ['upgrade'])]);
   // Signing comes first, so that a missing or expired key changes nothing.
-  const signedMembership = plan.parameters.sign?.();
+  const signedMembership = await plan.parameters.sign?.();
   context.output.message(plan.lines.join('\n'));
   if (!(await confirm(context, `Upgrade the cluster now?${connection ? ' It will keep running.' : ''}`))) {
     context.output.message('cancelled; nothing was changed');
@@ -160,9 +160,8 @@ const findRemainingSteps = async (
   isCheckOnly: boolean,
 ): Promise<readonly string[]> => {
   if (connection === undefined) return [];
-  const checks = await fetchValidatorChecks(context, connection.bus, snapshot);
-  const pendingCheck = checks.find(({ name, placement }) => name === 'jetstream' && !placement?.isSettled);
-  let obstacle = pendingCheck && (pendingCheck.reason ?? 'not all servers have joined JetStream');
+  const { isSettled, storageProblem } = await awaitReports(context, connection.bus, snapshot);
+  let obstacle = isSettled === false ? (storageProblem ?? 'not all servers have joined JetStream') : undefined;
   if (obstacle !== undefined && !isCheckOnly) {
     context.output.message('Waiting for the stored data to spread over the validators.');
     obstacle = await waitForPlacement(context, connection.bus, snapshot);
@@ -287,8 +286,8 @@ const renewCertificates = async (context: Context, keptLinks: number | undefined
     throw new UsageError(
       'this cluster has no certificate authority of its own; renew its certificates with the CA that issued them',
     );
-  const admin = loadAdministrator(context, {}, membership);
-  const signedMembership = signChange(context, membership, admin, {}, { renewal: { keptLinks } });
+  const renewal = { keptLinks };
+  const signedMembership = await prepareChange(context, membership, { type: 'reissueCertificates' }, { renewal });
   if (keptLinks !== undefined && keptLinks < linksOf(currentMembership.snapshot.settings ?? {}).length)
     context.output.warn(
       `clients, nodes and backups whose ca.pem has missed more than ${formatCount(keptLinks, 'CA change')} will need the current file`,

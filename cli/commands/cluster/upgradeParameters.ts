@@ -21,7 +21,7 @@ import {
 import { validatorNamesOf } from '../../../protocol/membership/types.ts';
 import { applyOverrides } from '../../../protocol/parameters.ts';
 import type { Context } from '../../context.ts';
-import { loadAdministrator, signChange } from '../membership/signing.ts';
+import { prepareChange } from '../membership/signing.ts';
 
 type Values = Readonly<Record<string, unknown>>;
 
@@ -31,7 +31,7 @@ export interface ParameterPlan {
   /** What the operator must do before the parameters can be signed. */
   readonly next: readonly string[];
   /** Prepares the membership, without writing anything. */
-  readonly sign?: () => SignedMembership;
+  readonly sign?: () => Promise<SignedMembership>;
 }
 
 /** Returns the values of the nodes that respond. For a stopped cluster that runs here, it reads their files instead. */
@@ -124,9 +124,8 @@ export const planParameters = async (context: Context, membership: Membership): 
   ];
   if (!existsSync(paths.key('admin')))
     return { lines, next: ['run this command on the machine that has keys/admin.nk'] };
-  const sign = (): SignedMembership => {
-    const admin = loadAdministrator(context, {}, membership);
-    const signed = signChange(context, { ...membership, files }, admin, {}, { parameters: 'bind' });
+  const sign = async (): Promise<SignedMembership> => {
+    const signed = await prepareChange(context, { ...membership, files }, { type: 'bindParameters' });
     if (isDeepStrictEqual(files.config, membership.files.config)) return signed;
     // Otherwise the next `membership renew` would revert the validators' values.
     return { ...signed, drafts: [...signed.drafts, readableFile(paths.config, jsonText(files.config))] };

@@ -6,9 +6,8 @@ import { commandText } from '../../../cluster/commandText.ts';
 import { UsageError } from '../../../cluster/errors.ts';
 import { type ClusterFiles, clusterPaths } from '../../../cluster/files/clusterFiles.ts';
 import { normalizeServerUrl } from '../../../cluster/files/configSchema.ts';
-import { withFormerMembersRevoked } from '../../../cluster/files/formerMembers.ts';
+import { findUnrevokedKeys } from '../../../cluster/files/formerMembers.ts';
 import { generateNodeKeys, prepareNewNodeFiles, preparePreviousKeyFiles } from '../../../cluster/files/newNode.ts';
-import type { Administrator } from '../../../cluster/files/nextMembership.ts';
 import { readText } from '../../../cluster/files/read.ts';
 import { hostAndPort } from '../../../cluster/files/servers/addresses.ts';
 import { planNewServer } from '../../../cluster/files/servers/newServer.ts';
@@ -18,9 +17,10 @@ import { type Membership, openMembership } from '../../../cluster/membership/mem
 import { fromHex } from '../../../protocol/bytes.ts';
 import { IsochronError } from '../../../protocol/errors.ts';
 import { toPublicMember } from '../../../protocol/material.ts';
+import type { Edit } from '../../../protocol/membership/intent.ts';
 import { decodeJoinRequest, isJoinRequest } from '../../../protocol/membership/joinRequest.ts';
 import { withMember } from '../../../protocol/membership/successor.ts';
-import { type Member, membersMax, type Snapshot } from '../../../protocol/membership/types.ts';
+import { type Member, type Snapshot, validatorNamesOf } from '../../../protocol/membership/types.ts';
 import { isName, reservedNames } from '../../../protocol/roles.ts';
 import { splitLines } from '../../../protocol/text.ts';
 import type { Arguments } from '../../arguments.ts';
@@ -28,22 +28,21 @@ import type { Context } from '../../context.ts';
 import type { ExitCode } from '../../exitCodes.ts';
 import { parseMacOption } from '../../manifest/values.ts';
 import { confirmAndApplyMembership, type MembershipChange } from './signedChange.ts';
-import { loadAdministrator, planValidatorChange, signChange } from './signing.ts';
+import { prepareChange } from './signing.ts';
 
-/** @throws UsageError if the name is invalid, reserved or already in use */
-const assertNameAvailable = (name: string, { members }: Pick<Snapshot, 'members'>): void => {
+/** @throws UsageError if the name is invalid or reserved */
+const assertValidName = (name: string): void => {
   if (!isName(name) || reservedNames.has(name))
     throw new UsageError(
       `expected a name of up to 32 characters from a-z, 0-9 and -, other than ${[...reservedNames].join(', ')}; got '${name}'`,
     );
-  if (members.some((member) => member.name === name)) throw new UsageError(`${name} is already a member`);
 };
 
 type AddArguments = Arguments<'membership'>;
 
 /** The usual column titles are valid names too, and would become devices. */
 const titlePattern =
-  /^([a-z]+[-_ ])*(device|node|member|host|sensor|machine)?(name|id|identifier|label|serial|number|list|request)s?$|^(device|node|member|host|sensor|machine)s?$/i;
+  /^([a-z]+[-_ ])*(device|node|member|host|sensor|machine)?(name|id|identifier|label|serial|number|list|request)s?$|^(device|node|member|host|sensor|machine)$|^([a-z]+[-_ ])*(device|node|member|host|sensor|machine)s$/i;
 /** Concatenated lists have titles further down. Only unmistakable ones count there, so `sensor` is a device. */
 const laterTitlePattern = /^((device|node|member|host|sensor|machine)[-_ ]?)?(name|id)s?$/i;
 
@@ -58,7 +57,7 @@ const readEntryFile = (file: string): readonly string[] => {
       if ((index === firstIndex ? titlePattern : laterTitlePattern).test(entry))
         throw new UsageError(`'${entry}' looks like a title row; remove it, or pass that name as an argument`);
       if (isJoinRequest(entry)) decodeJoinRequest(entry);
-      else assertNameAvailable(entry, { members: [] });
+      else assertValidName(entry);
     } catch (error) {
       if (error instanceof IsochronError) error.message = `${file}:${index + 1}: ${error.message}`;
       throw error;
@@ -86,15 +85,14 @@ export const add = async (context: Context, args: AddArguments): Promise<ExitCod
   const entries = readEntries(context, args);
   const [first = ''] = entries;
   const membership = await openMembership(context);
-  const admin = loadAdministrator(context, args, membership);
   if (args.server !== undefined && (isJoinRequest(first) || args.role === 'device'))
     throw new UsageError('--server applies only when you add a validator');
   if (args.threshold !== undefined && args.role !== 'validator')
     throw new UsageError('--threshold applies only when you add a validator');
   const change =
     args.role === 'validator' && !isJoinRequest(first)
-      ? await planValidator(context, membership, admin, args, first)
-      : planDevices(context, membership, admin, args, entries);
+      ? await planValidator(context, membership, args, first)
+      : await planDevices(context, membership, args, entries);
   return confirmAndApplyMembership(context, membership, change);
 };
 
@@ -119,7 +117,7 @@ const readJoiningMember = ({ config }: ClusterFiles, args: AddArguments, request
 const generateKeys = (context: Context, snapshot: Snapshot, args: AddArguments, name: string) => {
   const { role } = args;
   if (role === undefined) throw new UsageError('membership add needs --role validator or --role device');
-  assertNameAvailable(name, snapshot);
+  assertValidName(name);
   const macHex = parseMacOption('--mac', args.mac);
   const mac = macHex === undefined ? undefined : fromHex(macHex);
   return generateNodeKeys(snapshot, { name, role, mac }, context.random);
@@ -144,36 +142,30 @@ const startInstructions = (
 };
 
 /** @throws UsageError, JoinRequestError, MembershipError */
-const planDevices = (
+const planDevices = async (
   context: Context,
   membership: Membership,
-  admin: Administrator,
   args: AddArguments,
   entries: readonly string[],
-): MembershipChange => {
+): Promise<MembershipChange> => {
   const { files } = membership;
-  let { snapshot } = membership.currentMembership;
-  const memberCount = snapshot.members.length + entries.length;
-  if (entries.length > 1 && memberCount > membersMax)
-    throw new UsageError(`the cluster would have ${memberCount} members, but the limit is ${membersMax}`);
+  const current = membership.currentMembership.snapshot;
   const joiningMembers = entries.filter(isJoinRequest).map((request) => readJoiningMember(files, args, request));
   const names = entries.filter((entry) => !isJoinRequest(entry));
   const allNames = [...joiningMembers.map(({ name }) => name), ...names];
   const repeatedName = allNames.find((name, index) => allNames.indexOf(name) !== index);
   if (repeatedName !== undefined) throw new UsageError(`${repeatedName} is listed twice`);
-  for (const member of joiningMembers) {
-    assertNameAvailable(member.name, snapshot);
-    snapshot = { ...snapshot, ...withMember(snapshot, member) };
-  }
+  for (const { name } of joiningMembers) assertValidName(name);
+  // Each generated MAC address must differ from those of the devices before it.
+  let snapshot: Snapshot = { ...current, members: [...current.members, ...joiningMembers] };
   const nodeFiles = names.flatMap((name) => {
     const nodeKeys = generateKeys(context, snapshot, args, name);
     snapshot = { ...snapshot, ...withMember(snapshot, { ...toPublicMember(nodeKeys), addresses: [] }) };
     return prepareNewNodeFiles(files, nodeKeys);
   });
-  const nextMembership = signChange(context, membership, admin, {
-    members: snapshot.members,
-    ...withFormerMembersRevoked(files.dir, membership.currentMembership.snapshot, allNames),
-  });
+  const edits = snapshot.members.slice(current.members.length).map((member): Edit => ({ kind: 'add', member }));
+  const formerKeys = findUnrevokedKeys(files.dir, current, allNames);
+  const nextMembership = await prepareChange(context, membership, { type: 'edit', edits, formerKeys }, args);
   return { ...nextMembership, drafts: [...nextMembership.drafts, ...nodeFiles], ...startInstructions(files, names) };
 };
 
@@ -181,21 +173,23 @@ const planDevices = (
 const planValidator = async (
   context: Context,
   membership: Membership,
-  admin: Administrator,
   args: AddArguments,
   name: string,
 ): Promise<MembershipChange> => {
   const { files, currentMembership } = membership;
   const nodeKeys = generateKeys(context, currentMembership.snapshot, args, name);
   const server = await planServer(context, args, membership, name);
-  const change = {
-    ...withMember(currentMembership.snapshot, { ...toPublicMember(nodeKeys), addresses: server?.addresses ?? [] }),
-    ...withFormerMembersRevoked(files.dir, currentMembership.snapshot, [name]),
-  };
-  const { plan, tokenKey } = await planValidatorChange(context, membership, { ...change, threshold: args.threshold });
-  const nextMembership = signChange(context, membership, admin, change, { servers: server && [server], tokenKey });
-  const node = { ...nodeKeys, groupShare: tokenKey.shares.get(name) };
-  const signers = { threshold: tokenKey.threshold, validators: tokenKey.shares.size };
+  const intent = {
+    type: 'edit',
+    edits: [{ kind: 'add', member: { ...toPublicMember(nodeKeys), addresses: server?.addresses ?? [] } }],
+    formerKeys: findUnrevokedKeys(files.dir, currentMembership.snapshot, [name]),
+    servers: server && [server],
+    threshold: args.threshold,
+  } as const;
+  const nextMembership = await prepareChange(context, membership, intent, args);
+  const { shares, threshold = 1 } = nextMembership.tokenKey ?? {};
+  const node = { ...nodeKeys, groupShare: shares?.get(name) };
+  const signers = { threshold, validators: validatorNamesOf(nextMembership.snapshot).length };
   const thresholdHint = thresholdAdvice(signers, (words) => commandFor(context, files.dir, words));
   const { next = [], nodesToStart = [] } = startInstructions(files, [name], server?.url);
   return {
@@ -206,7 +200,7 @@ const planValidator = async (
       ...preparePreviousKeyFiles(files, node, context.clock.now()),
     ],
     next: [...next, ...(thresholdHint === undefined ? [] : [`once ${name} is running: ${thresholdHint}`])],
-    followUp: { admin, plan, newValidator: name },
+    newValidator: name,
     nodesToStart,
     notes: [`Tokens are now signed by ${signers.threshold} of ${signers.validators} validators.`],
   };

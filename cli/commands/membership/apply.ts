@@ -7,14 +7,8 @@ import { commandFor } from '../../../cluster/findCluster.ts';
 import { nodeKeyNotice } from '../../../cluster/membership/adminCredentials.ts';
 import { fetchClusterTime, fetchNewestMembership } from '../../../cluster/membership/heldMembership.ts';
 import { type Membership, openMembership, replaceMembership } from '../../../cluster/membership/members.ts';
-import {
-  findDueChange,
-  type MembershipStep,
-  nextMembershipStep,
-  type Replacement,
-  replacementStep,
-} from '../../../cluster/membership/nextStep.ts';
-import { fetchChecks } from '../../../cluster/membership/placement.ts';
+import { type MembershipStep, nextMembershipStep, type Replacement } from '../../../cluster/membership/nextStep.ts';
+import { fetchReports } from '../../../cluster/membership/placement.ts';
 import { findUndeliveredMembership } from '../../../cluster/membership/undelivered.ts';
 import { RecoveryError } from '../../../protocol/ledger/recovery.ts';
 import { envelopeSchema } from '../../../protocol/membership/envelope.ts';
@@ -27,7 +21,7 @@ import { confirm } from '../../confirm.ts';
 import type { Context } from '../../context.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import { driveRecovery } from './recovery.ts';
-import { loadAdministrator, planValidatorChange, signChange } from './signing.ts';
+import { loadAdministrator, prepareChange } from './signing.ts';
 
 const pollIntervalMs = 500;
 /** How long to wait for each step to become possible. It allows for a restart and an election. */
@@ -49,8 +43,7 @@ const rotateRouteSecret = async (context: Context, observed: Membership, admin: 
   // Another administrator may have removed a validator since the observation, and its data has not moved yet.
   if (validatorSetId({ members }) !== validatorSetId(observed.currentMembership.snapshot)) return;
   if (!tokenShares?.formerHolders?.length && !settings?.isCaExposed) return;
-  const { tokenKey } = await planValidatorChange(context, membership, { members, rotatesSecrets: true });
-  const next = signChange(context, membership, admin, {}, { tokenKey });
+  const next = await prepareChange(context, membership, { type: 'redeal' }, { adminKey: admin.file });
   const names = tokenShares?.formerHolders?.join(', ');
   if (names) context.output.message(`Revoking ${names}.`);
   context.output.message(`Replacing the route secret${next.hasNewCa ? ' and the CA' : ''}.`);
@@ -96,9 +89,10 @@ export const awaitStep = async (
   const deadlineMs = clock.elapsed() + timeoutMs;
   const reasonCounts = new Map<string, number>();
   for (;;) {
-    const checks = await fetchChecks(connection.bus, snapshot);
-    if (connection.usesNodeKey && checks.length === 0) return { type: 'wait', reason: nodeKeyNotice };
-    const step = (replacement && replacementStep(replacement, checks)) ?? nextMembershipStep(validators, checks);
+    const reports = await fetchReports(connection.bus, snapshot);
+    if (connection.usesNodeKey && reports.responding.length === 0 && !reports.isHosted)
+      return { type: 'wait', reason: nodeKeyNotice };
+    const step = nextMembershipStep(validators, reports, replacement);
     if (step.type === 'done' || !isAwaited(step) || clock.elapsed() >= deadlineMs) return step;
     const count = (reasonCounts.get(step.reason) ?? 0) + 1;
     reasonCounts.set(step.reason, count);
@@ -169,7 +163,7 @@ export const applyDueSteps = async (context: Context, args: Arguments<'membershi
   const timeoutMs = args.wait ? Number.POSITIVE_INFINITY : stepTimeoutMs;
   const obstacle =
     (await performDueSteps(context, membership, { admin, awaitsStorage: true, checksLedger: true, timeoutMs })) ??
-    (connection && findDueChange(await fetchChecks(connection.bus, currentMembership.snapshot))) ??
+    (connection && (await fetchReports(connection.bus, currentMembership.snapshot)).dueChange) ??
     null;
   output.result({ cluster: files.config.cluster, complete: obstacle === null, reason: obstacle }, () =>
     obstacle === null

@@ -4,7 +4,6 @@ import { existsSync, readdirSync } from 'node:fs';
 import { askVerb } from '../../../bus/askVerb.ts';
 import { commandText } from '../../../cluster/commandText.ts';
 import type { OperatorConnection } from '../../../cluster/connect.ts';
-import { UsageError } from '../../../cluster/errors.ts';
 import { findOutdatedBackup } from '../../../cluster/files/backup.ts';
 import { clusterPaths, readClusterFiles, readClusterMembership } from '../../../cluster/files/clusterFiles.ts';
 import { nodePaths } from '../../../cluster/files/nodeFiles.ts';
@@ -33,24 +32,11 @@ export const run: Handler<'membership'> = async (context, args) => {
   return code;
 };
 
-/** @throws UsageError for an unexpected argument */
-const loadSubcommand = async ({ action, more, operand }: Arguments<'membership'>): Promise<Handler<'membership'>> => {
-  if (actionsWithoutOperand.includes(action) && operand !== undefined)
-    throw new UsageError(`membership ${action} takes no arguments, got '${operand}'`);
-  if (action !== 'add' && more.length > 0)
-    throw new UsageError(`too many arguments: membership ${action} takes one, got ${more.length + 1}`);
+const loadSubcommand = async ({ action }: Arguments<'membership'>): Promise<Handler<'membership'>> => {
   if (action === 'show') return showMembership;
   if (action === 'status') return showStatus;
   return (await import('./membershipChange.ts')).changeActions[action];
 };
-
-const actionsWithoutOperand: readonly Arguments<'membership'>['action'][] = [
-  'show',
-  'status',
-  'apply',
-  'renew',
-  'new-logins',
-];
 
 /** Adds the system key to the context if `--deputy` was given. */
 export const applyDeputyOption = async (

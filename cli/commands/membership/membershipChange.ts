@@ -11,7 +11,6 @@ import { resolve } from 'node:path';
 import { FileError, UsageError } from '../../../cluster/errors.ts';
 import { clusterPaths, readMembership } from '../../../cluster/files/clusterFiles.ts';
 import { commandFor } from '../../../cluster/findCluster.ts';
-import { canWatchHandover, findShrinkObstacle } from '../../../cluster/membership/departure.ts';
 import { type Membership, openMembership } from '../../../cluster/membership/members.ts';
 import {
   findUndeliveredMembership,
@@ -20,29 +19,18 @@ import {
 } from '../../../cluster/membership/undelivered.ts';
 import { readMac } from '../../../protocol/mac.ts';
 import { envelopeSchema } from '../../../protocol/membership/envelope.ts';
-import {
-  assertExtendsSnapshot,
-  isSuccessor,
-  withRemovedMember,
-  withRevokedMember,
-} from '../../../protocol/membership/successor.ts';
-import { MembershipError, type Snapshot } from '../../../protocol/membership/types.ts';
+import { isUnchangedError } from '../../../protocol/membership/plan.ts';
+import { effectiveExpiryNs } from '../../../protocol/membership/signPlan.ts';
+import { assertExtendsSnapshot, isSuccessor } from '../../../protocol/membership/successor.ts';
+import { MembershipError } from '../../../protocol/membership/types.ts';
 import type { Arguments } from '../../arguments.ts';
 import type { Context } from '../../context.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import { add } from './add.ts';
 import { applyDueSteps } from './apply.ts';
-import { assertKeepsData, observeDeparture } from './departure.ts';
-import { generateLoginKeys, signHandOver, withInheritedRevocations } from './handOver.ts';
 import { warnAboutExposedKeys } from './keys.ts';
-import { confirmAndApplyMembership, parameterLines } from './signedChange.ts';
-import { checkedSigningTime, loadAdministrator, planValidatorChange, signChange } from './signing.ts';
-
-/** @throws UsageError if the subcommand has no argument */
-const requireOperand = ({ action, operand }: Arguments<'membership'>, expected: string): string => {
-  if (operand === undefined) throw new UsageError(`membership ${action} needs ${expected}`);
-  return operand;
-};
+import { confirmAndApplyMembership } from './signedChange.ts';
+import { checkedSigningTime, prepareChange } from './signing.ts';
 
 /** The membership has no record of former members, so their keys cannot be revoked by name. @throws MembershipError */
 const assertStillMember = async (
@@ -68,61 +56,26 @@ const assertStillMember = async (
   );
 };
 
-const removeOrRevoke = async (
-  context: Context,
-  args: Arguments<'membership'>,
-  { isRevoked }: { readonly isRevoked: boolean },
-): Promise<ExitCode> => {
-  const name = requireOperand(args, 'a member name');
+const removeOrRevoke = async (context: Context, args: Arguments<'membership'>): Promise<ExitCode> => {
+  const { acceptLoss: acceptsLoss, action, operand: name = '' } = args;
+  const kind = action === 'revoke' ? action : 'remove';
   const membership = await openMembership(context);
   const { files, currentMembership } = membership;
   if (readMac(name) !== undefined && currentMembership.snapshot.members.every((member) => member.name !== name))
     throw new UsageError(
       `expected a member name; to lock out an enrolled device, run: ${commandFor(context, files.dir, ['enrol', '--remove', name])}`,
     );
-  const { tokenShares } = currentMembership.snapshot;
-  if (!isRevoked && tokenShares?.formerHolders?.includes(name) && !tokenShares.sealed.has(name))
-    throw new MembershipError(
-      'MEMBERSHIP_UNKNOWN_MEMBER',
-      'members',
-      `${name} is already removed; finish the removal with: ${commandFor(context, files.dir, ['membership', 'apply'])}`,
-    );
-  if (isRevoked) await assertStillMember(context, membership, name);
-  const fields = (isRevoked ? withRevokedMember : withRemovedMember)(currentMembership.snapshot, name);
-  const admin = loadAdministrator(context, args, membership);
-  if (currentMembership.snapshot.members.every((member) => member.name !== name || member.role !== 'validator'))
-    return confirmAndApplyMembership(context, membership, signChange(context, membership, admin, fields));
-  const { plan, tokenKey } = await planValidatorChange(context, membership, fields);
-  const departure = await observeDeparture(context, membership, isRevoked ? 'revoke' : 'remove', name);
-  assertKeepsData(context, departure, args.acceptLoss);
-  const obstacle = findShrinkObstacle(departure);
-  if (obstacle !== undefined) throw new UsageError(obstacle);
-  // A departing validator keeps its share of the token signing key, so that key must be rotated.
-  const signedMembership = signChange(context, membership, admin, fields, { tokenKey });
-  const lowerThreshold = commandFor(context, files.dir, ['mat', 'redeal', '--threshold', '1']);
-  const needsBoth = tokenKey.threshold === 2 && tokenKey.shares.size === 2;
-  const notes = needsBoth
-    ? [`Tokens now need both validators. To let each one sign alone, run: ${lowerThreshold}`]
-    : [];
-  return confirmAndApplyMembership(context, membership, {
-    ...signedMembership,
-    notes,
-    followUp: { admin, plan, watchesHandover: plan.draining.length > 0 && canWatchHandover(departure) },
-  });
+  if (kind === 'revoke') await assertStillMember(context, membership, name);
+  const change = await prepareChange(context, membership, { type: 'edit', edits: [{ kind, name }], acceptsLoss }, args);
+  return confirmAndApplyMembership(context, membership, change);
 };
-
-const removeMember = (context: Context, args: Arguments<'membership'>): Promise<ExitCode> =>
-  removeOrRevoke(context, args, { isRevoked: false });
-
-const revokeMember = (context: Context, args: Arguments<'membership'>): Promise<ExitCode> =>
-  removeOrRevoke(context, args, { isRevoked: true });
 
 /**
  * Distributes a membership that was signed elsewhere.
  * @throws MembershipError if it is not a valid successor of the current one
  */
 const pushSignedMembership = async (context: Context, args: Arguments<'membership'>): Promise<ExitCode> => {
-  const file = resolve(context.cwd, requireOperand(args, 'a signed membership file'));
+  const file = resolve(context.cwd, args.operand ?? '');
   const membership = await openMembership(context);
   const { files, currentMembership } = membership;
   const nextMembership = readMembership(file, files.config, checkedSigningTime(context, membership));
@@ -144,47 +97,31 @@ const pushSignedMembership = async (context: Context, args: Arguments<'membershi
  */
 const renew = async (context: Context, args: Arguments<'membership'>): Promise<ExitCode> => {
   const membership = await openMembership(context);
-  const admin = loadAdministrator(context, args, membership);
-  const nextMembership = signChange(
-    context,
-    membership,
-    admin,
-    {},
-    { parameters: 'update', stored: membership.stored },
-  );
-  const { files, currentMembership } = membership;
-  if (parameterLines(files, currentMembership.snapshot, nextMembership.snapshot).length > 0) {
-    const notes = ['The nodes apply the new parameters by themselves. isochron status names those that have yet to.'];
-    return confirmAndApplyMembership(context, membership, { ...nextMembership, notes });
-  }
-  const expiresAtNs = effectiveExpiryNs(currentMembership.snapshot);
-  if (effectiveExpiryNs(nextMembership.snapshot) > expiresAtNs)
-    return confirmAndApplyMembership(context, membership, nextMembership);
-  const unchangedText = `the membership still expires on ${new Date(Number(expiresAtNs / nsPerMs)).toISOString().slice(0, 10)}, and nothing was signed`;
-  const systemKeyFile = clusterPaths(files.dir).key('system');
-  if (!existsSync(systemKeyFile))
-    throw new FileError(systemKeyFile, '', `expected the system key, or --deputy files instead; ${unchangedText}`);
-  throw new UsageError(
-    `--admin-key: only the administrator key in this directory can be reauthorised; ${unchangedText}`,
-  );
+  const change = await prepareChange(context, membership, { type: 'renew' }, args).catch((error: unknown) => {
+    throw isUnchangedError(error) ? missingRenewalKeyError(membership) : error;
+  });
+  const notes = change.plan.onlyExtendsExpiry
+    ? []
+    : ['The nodes apply the new parameters by themselves. isochron status names those that have yet to.'];
+  return confirmAndApplyMembership(context, membership, { ...change, notes });
 };
 
 const nsPerMs = 1_000_000n;
 
-/** Returns when the membership or the administrator authorisation expires, whichever is earlier. */
-const effectiveExpiryNs = ({ adminProof, expiresAtNs }: Snapshot): bigint =>
-  expiresAtNs === undefined || expiresAtNs > adminProof.validToNs ? adminProof.validToNs : expiresAtNs;
+const missingRenewalKeyError = ({ currentMembership, files }: Membership): Error => {
+  const expiry = new Date(Number(effectiveExpiryNs(currentMembership.snapshot) / nsPerMs));
+  const unchangedText = `the membership still expires on ${expiry.toISOString().slice(0, 10)}, and nothing was signed`;
+  const systemKeyFile = clusterPaths(files.dir).key('system');
+  return existsSync(systemKeyFile)
+    ? new UsageError(`--admin-key: only the administrator key in this directory can be reauthorised; ${unchangedText}`)
+    : new FileError(systemKeyFile, '', `expected the system key, or --deputy files instead; ${unchangedText}`);
+};
 
 /** Rotates the operator, viewer and host keys. The servers then reject the old ones. */
 const rotateCredentials = async (context: Context, args: Arguments<'membership'>): Promise<ExitCode> => {
   const membership = await openMembership(context);
-  const admin = loadAdministrator(context, args, membership);
-  const userKeys = generateLoginKeys(context);
-  return confirmAndApplyMembership(
-    context,
-    membership,
-    signChange(context, membership, admin, {}, { people: userKeys }),
-  );
+  const change = await prepareChange(context, membership, { type: 'newLogins' }, args);
+  return confirmAndApplyMembership(context, membership, change);
 };
 
 /**
@@ -194,23 +131,14 @@ const rotateCredentials = async (context: Context, args: Arguments<'membership'>
  */
 const handOverCluster = async (context: Context, args: Arguments<'membership'>): Promise<ExitCode> => {
   const membership = await openMembership(context);
-  const { files, currentMembership } = membership;
-  const rollbackMembershipFile = args.operand;
-  const membersFrom =
-    rollbackMembershipFile === undefined
-      ? currentMembership.snapshot
-      : readMembership(resolve(context.cwd, rollbackMembershipFile), files.config).snapshot;
-  const { members, revoked = [] } = await withInheritedRevocations(context, membership, membersFrom);
-  const change = { members, revoked: revoked.slice(-revokedKeysMax) };
-  const nextMembership = await signHandOver(context, membership, change, { membersFrom });
+  const { operand: file } = args;
+  const earlier = file === undefined ? undefined : readMembership(resolve(context.cwd, file), membership.files.config);
+  const nextMembership = await prepareChange(context, membership, { type: 'handOver', from: earlier?.snapshot });
   const code = await confirmAndApplyMembership(context, membership, nextMembership);
   if (code === exitCodes.ok && membership.connection !== undefined) await warnAboutStaleHolderSignatures(context);
-  warnAboutExposedKeys(context, files.dir);
+  warnAboutExposedKeys(context, membership.files.dir);
   return code;
 };
-
-/** Maximum number of revoked keys to retain, so that the list cannot grow without bound. The oldest are dropped. */
-const revokedKeysMax = 2_000;
 
 /**
  * Warns that the public keys of share holders must be signed again. The former administrator's signatures are no longer
@@ -230,8 +158,8 @@ const warnAboutStaleHolderSignatures = async (context: Context): Promise<void> =
 export const changeActions = {
   add,
   apply: applyDueSteps,
-  remove: removeMember,
-  revoke: revokeMember,
+  remove: removeOrRevoke,
+  revoke: removeOrRevoke,
   push: pushSignedMembership,
   renew,
   'new-logins': rotateCredentials,

@@ -3,7 +3,6 @@
  * of its keys were revoked later, so every key is replaced except the system key and those of the devices.
  */
 
-import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { BusDeniedError } from '../../../bus/errors.ts';
@@ -17,7 +16,6 @@ import {
 } from '../../../cluster/files/clusterFiles.ts';
 import { generateNodeKeys } from '../../../cluster/files/newNode.ts';
 import { loadSystemKey } from '../../../cluster/files/nextMembership.ts';
-import { nodePaths } from '../../../cluster/files/nodeFiles.ts';
 import { listOrRecreateServers } from '../../../cluster/files/servers/newServer.ts';
 import { commandFor, findCluster } from '../../../cluster/findCluster.ts';
 import {
@@ -28,45 +26,29 @@ import {
 } from '../../../cluster/membership/members.ts';
 import { readSurvivingMemberships } from '../../../cluster/membership/survivingMemberships.ts';
 import { runsFromDirectory } from '../../../cluster/membership/undelivered.ts';
-import { IsochronError } from '../../../protocol/errors.ts';
 import { toPublicMember } from '../../../protocol/material.ts';
-import { withRevocationsOf } from '../../../protocol/membership/rebuild.ts';
-import { highestAssignedRank, withUpdatedMember } from '../../../protocol/membership/successor.ts';
+import { withUpdatedMember } from '../../../protocol/membership/successor.ts';
 import { type Snapshot, validatorNamesOf } from '../../../protocol/membership/types.ts';
+import { validatorsOf } from '../../../protocol/tokens/groupKey.ts';
 import type { Arguments } from '../../arguments.ts';
 import type { Context } from '../../context.ts';
 import type { ExitCode } from '../../exitCodes.ts';
 import { withRecoveredSystemKey } from './deputies.ts';
-import { signHandOver } from './handOver.ts';
 import { explainMissingServer, prepareReplacedNodes, type ReplacedNode, relocateServer } from './relocation.ts';
 import { confirmAndApplyMembership } from './signedChange.ts';
+import { prepareChange } from './signing.ts';
 
 const hasRemoteDevices = (files: ClusterFiles, snapshot: Snapshot): boolean =>
   snapshot.members.some(({ role }) => role === 'device') && !runsFromDirectory(files, snapshot);
 
-/** Returns the evidence that a validator still has its data, if there is any. */
-const findSurvivor = async (context: Context, { files, stored }: Membership): Promise<string | undefined> => {
-  const localName = validatorNamesOf(stored).find((name) =>
-    existsSync(nodePaths(clusterPaths(files.dir).node(name)).store),
-  );
-  if (localName !== undefined) return `${localName} still has its data in this directory`;
+/** Looks for a machine that is still running at a validator's address. */
+const findSurvivor = async (context: Context) => {
   try {
-    return (await isConfirmedByNodes(await openMembership(context))) ? 'a validator is still running' : undefined;
+    return (await isConfirmedByNodes(await openMembership(context))) ? 'validator' : undefined;
   } catch (error) {
-    if (error instanceof BusDeniedError) return "a server is still running at a validator's address";
+    if (error instanceof BusDeniedError) return 'server';
     throw error;
   }
-};
-
-/** @throws IsochronError with the code `ONLY_COPY`, unless the operator accepts the loss */
-const assertAllLost = async (context: Context, membership: Membership, acceptsLoss: boolean): Promise<void> => {
-  const survivor = await findSurvivor(context, membership);
-  if (survivor === undefined) return;
-  const risk = `${survivor}, and a rebuild abandons its data`;
-  const advice =
-    'To keep that data, run isochron replace for each lost validator. To rebuild regardless, add --accept-loss';
-  if (!acceptsLoss) throw new IsochronError('ONLY_COPY', 409, `${risk}; nothing was signed. ${advice}`);
-  context.output.warn(`${risk}; switch the old validators off before you start the new ones`);
 };
 
 /** @throws UsageError */
@@ -105,8 +87,7 @@ const replaceValidators = async (
     next = { ...next, ...withUpdatedMember(next, entry) };
     nodes.push({ keys, relocation });
   }
-  const change = { members: next.members, revoked: [...new Set(next.revoked)], rankMax: highestAssignedRank(next) };
-  return { change, nodes };
+  return { validators: validatorsOf(next.members), nodes };
 };
 
 const warnAboutLaterChanges = ({ output }: Context, { files, stored }: Membership, hasSurvivingCopy: boolean): void => {
@@ -163,16 +144,15 @@ export const rebuildCluster = async (baseContext: Context, args: Arguments<'rebu
   const { snapshot } = currentMembership;
   // The change is sent to no node, because any that is still running may be in the wrong hands.
   const membership = { files, currentMembership, stored: snapshot, connection: undefined, time: undefined };
-  const base = { ...snapshot, ...withRevocationsOf(snapshot, snapshots) };
-  const { change, nodes } = await replaceValidators(context, membership, base, parseAddresses(args.server, snapshot));
-  await assertAllLost(context, membership, args.acceptLoss);
-  warnAboutLaterChanges(context, membership, copies.length > 0);
+  const addresses = parseAddresses(args.server, snapshot);
+  const { nodes, validators } = await replaceValidators(context, membership, snapshot, addresses);
   const servers = nodes.flatMap(({ relocation }) => relocation?.server ?? []);
-  const signed = await signHandOver(context, membership, change, { isRebuild: true, servers });
-  const options = { drafts: signed.drafts, tokenKey: signed.tokenKey, expectsActors: true, nowMs: context.clock.now() };
+  const intent = { type: 'rebuild', validators, copies: snapshots, servers, acceptsLoss: args.acceptLoss } as const;
+  const signed = await prepareChange(context, membership, intent, { survivor: await findSurvivor(context) });
+  warnAboutLaterChanges(context, membership, copies.length > 0);
   return confirmAndApplyMembership(context, membership, {
     ...signed,
-    drafts: prepareReplacedNodes(files, nodes, options),
+    drafts: prepareReplacedNodes(files, nodes, signed, context.clock.now()),
     notes: ['The validators start a new ledger.'],
     next: [...startSteps(files, snapshot), ...recoverySteps(context, files, signed.snapshot)],
   });

@@ -1,32 +1,28 @@
 /**
  * `isochron mat redeal` rotates the threshold key that signs admission tokens, and gives each validator a new share.
  */
-import { type RedealResult, redealCluster } from '../../../cluster/files/nextMembership.ts';
+import { findUnrevokedKeys } from '../../../cluster/files/formerMembers.ts';
 import { findCluster } from '../../../cluster/findCluster.ts';
-import { openMembership, type ReplaceResult, replaceMembership } from '../../../cluster/membership/members.ts';
+import { openMembership, replaceMembership } from '../../../cluster/membership/members.ts';
+import { toHex } from '../../../protocol/bytes.ts';
+import { validatorNamesOf } from '../../../protocol/membership/types.ts';
+import { groupKeyOverlapEpochs } from '../../../protocol/tokens/groupKey.ts';
 import type { Arguments } from '../../arguments.ts';
 import { confirm } from '../../confirm.ts';
 import type { Context } from '../../context.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import { warnIfRejected } from './finish.ts';
 import { pushResultLines, pushResultsJson, reportDelivery } from './signedChange.ts';
-import { checkedSigningTime, planValidatorChange } from './signing.ts';
+import { prepareChange } from './signing.ts';
 
 export const redeal = async (context: Context, args: Arguments<'mat'>): Promise<ExitCode | undefined> => {
   const { globals, output } = context;
   const { dir } = findCluster({ ...context, globals: { ...globals, dir: args.operand ?? globals.dir } });
   const clusterContext = { ...context, globals: { ...globals, dir } };
   const membership = await openMembership(clusterContext);
-  const nowMs = checkedSigningTime(context, membership);
-  const { members } = membership.currentMembership.snapshot;
-  const intent = { members, threshold: args.threshold, rotatesSecrets: true };
-  const { tokenKey } = await planValidatorChange(context, membership, intent);
-  const { next: nextMembership, result: redealResult } = redealCluster({
-    ...membership,
-    nowMs,
-    tokenKey,
-    isRevoked: args.revoke,
-  });
+  const { revoke: isRevoked, threshold } = args;
+  const formerKeys = isRevoked ? findUnrevokedKeys(dir, membership.currentMembership.snapshot) : [];
+  const nextMembership = await prepareChange(context, membership, { type: 'redeal', formerKeys, isRevoked, threshold });
   if (
     !(await confirm(context, `Create a new group key${nextMembership.hasNewCa ? ' and a new CA' : ''} for ${dir}?`))
   ) {
@@ -37,20 +33,25 @@ export const redeal = async (context: Context, args: Arguments<'mat'>): Promise<
   const exitCode = reportDelivery(context, membership, nextMembership, result);
   const isRejected = await warnIfRejected(context, membership, result.nodes);
   const isRunning = membership.connection !== undefined;
-  output.result({ ...redealResult, running: isRunning, nodes: pushResultsJson(result.nodes) }, () =>
-    redealText(redealResult, pushResultLines(result, isRunning), result),
+  const { plan, snapshot } = nextMembership;
+  const document = {
+    cluster: snapshot.clusterId,
+    dir,
+    seq: snapshot.seq,
+    groupKey: toHex(snapshot.groupKey),
+    threshold: plan.secrets?.threshold,
+    thresholdBefore: plan.secrets?.thresholdBefore ?? null,
+    validators: validatorNamesOf(snapshot).length,
+    // Validators still accept the tokens of the old key for this long.
+    overlapMs: isRevoked ? 0 : groupKeyOverlapEpochs(membership.files.parameters) * snapshot.deltaTMs,
+  };
+  output.result({ ...document, running: isRunning, nodes: pushResultsJson(result.nodes) }, () =>
+    [
+      `Cluster ${document.cluster} has a new group key: ${document.threshold} of ${document.validators} validators must sign each token.`,
+      ...pushResultLines(result, isRunning),
+      ...(isRevoked && !result.isUndelivered ? ['Earlier tokens and device keys are no longer valid.'] : []),
+      'Each validator receives its new key share with the membership.',
+    ].join('\n'),
   );
   return isRejected ? exitCodes.failure : exitCode;
 };
-
-const redealText = (
-  { cluster, overlapMs, threshold, validators }: RedealResult,
-  pushLines: readonly string[],
-  { isUndelivered }: ReplaceResult,
-): string =>
-  [
-    `Cluster ${cluster} has a new group key: ${threshold} of ${validators} validators must sign each token.`,
-    ...pushLines,
-    ...(overlapMs === 0 && !isUndelivered ? ['Earlier tokens and device keys are no longer valid.'] : []),
-    'Each validator receives its new key share with the membership.',
-  ].join('\n');

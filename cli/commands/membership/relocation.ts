@@ -20,13 +20,13 @@ import {
   serverFilePath,
 } from '../../../cluster/files/servers/serverFile.ts';
 import { planOf, planServer } from '../../../cluster/files/servers/serverPlan.ts';
-import type { DealtShares } from '../../../cluster/files/tokenKey.ts';
 import type { PendingFile } from '../../../cluster/files/write.ts';
 import type { Membership } from '../../../cluster/membership/members.ts';
 import type { NodeMaterial } from '../../../protocol/material.ts';
 import { toServerUrls } from '../../../protocol/membership/multiaddr.ts';
 import type { Member } from '../../../protocol/membership/types.ts';
 import type { Context } from '../../context.ts';
+import type { PreparedChange } from './signing.ts';
 
 export const explainMissingServer = ({ name, role }: Member, { nats }: ClusterConfigJson): string =>
   role === 'validator' && nats.servers === undefined
@@ -99,14 +99,6 @@ export interface ReplacedNode {
   readonly relocation: ServerRelocation | undefined;
 }
 
-interface DirectoryOptions {
-  /** The files that were prepared with the signed membership. */
-  readonly drafts: readonly PendingFile[];
-  readonly tokenKey: DealtShares | undefined;
-  readonly expectsActors: boolean;
-  readonly nowMs: number;
-}
-
 /** Updates the routes of a planned server, because its peers may move in the same change. */
 const withMovedRoutes = (dir: string, server: NewServer, replaceAddresses: (text: string) => string): NewServer => ({
   ...server,
@@ -122,7 +114,8 @@ const withMovedRoutes = (dir: string, server: NewServer, replaceAddresses: (text
 export const prepareReplacedNodes = (
   files: ClusterFiles,
   nodes: readonly ReplacedNode[],
-  { drafts, expectsActors, nowMs, tokenKey }: DirectoryOptions,
+  { drafts, plan: { expectsActors }, tokenKey }: PreparedChange,
+  nowMs: number,
 ): readonly PendingFile[] => {
   const moves = nodes.flatMap(({ relocation }) => relocation?.moves ?? []);
   const replaceAddresses = createAddressReplacer(moves);

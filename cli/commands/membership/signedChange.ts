@@ -10,11 +10,11 @@ import {
   recheckDelivery,
   replaceMembership,
 } from '../../../cluster/membership/members.ts';
+import { adviceLines, planLines } from '../../../cluster/membership/planText.ts';
 import { pushCommandWords } from '../../../cluster/membership/undelivered.ts';
 import { formatNameList, problemSentences } from '../../../cluster/status/view.ts';
 import { equalBytes } from '../../../protocol/crypto.ts';
 import { toServerUrls } from '../../../protocol/membership/multiaddr.ts';
-import type { ChangePlan } from '../../../protocol/membership/plan.ts';
 import { differingParameters, signedValues } from '../../../protocol/membership/signedParameters.ts';
 import { diffMemberships, type MembershipDiff } from '../../../protocol/membership/successor.ts';
 import type { Snapshot } from '../../../protocol/membership/types.ts';
@@ -26,7 +26,7 @@ import { type FollowUp, finishChange } from './finish.ts';
 import { isRevocation, revocationWarnings } from './revocationWarnings.ts';
 
 /** A signed membership that replaces the current one. */
-export interface MembershipChange extends SignedMembership {
+export interface MembershipChange extends SignedMembership, FollowUp {
   /** Commands or instructions that the user must follow next. */
   readonly next?: readonly string[];
   /** New local nodes, which `host` starts if it is running. */
@@ -37,8 +37,6 @@ export interface MembershipChange extends SignedMembership {
   readonly closingLine?: string;
   /** Whether the command succeeds even if the change is a revocation that no node has received. */
   readonly mayBeUndelivered?: boolean;
-  /** It is set for a change of the validators. */
-  readonly followUp?: FollowUp | undefined;
 }
 
 const formatDifference = ({
@@ -59,7 +57,7 @@ const formatDifference = ({
   ...(hasNewHostKey ? ['  ~ the key of isochron up (keys/host.nk)'] : []),
 ];
 
-export const parameterLines = ({ config }: ClusterFiles, before: Snapshot, after: Snapshot): readonly string[] => {
+const parameterLines = ({ config }: ClusterFiles, before: Snapshot, after: Snapshot): readonly string[] => {
   const previous = signedValues(config, before.settings);
   const next = signedValues(config, after.settings);
   return differingParameters(previous, next).map(
@@ -72,18 +70,6 @@ const adminLines = (before: Snapshot, after: Snapshot): readonly string[] => {
   const isHandOver = (after.adminProof.generation ?? 0) > (before.adminProof.generation ?? 0);
   return [`  ~ signed by ${after.issuerPeerId}${isHandOver ? '; all earlier administrator keys become invalid' : ''}`];
 };
-
-const planLines = ({ draining, needsLedgerRecovery, secrets }: ChangePlan): readonly string[] => [
-  ...(secrets && secrets.threshold !== secrets.thresholdBefore
-    ? [`  ~ the token threshold: ${secrets.threshold}`]
-    : []),
-  ...(secrets?.keepsRouteSecret === false ? ['  ~ the route secret of the nats-servers'] : []),
-  ...draining.map((name) => `  then: move the stored data off ${name}`),
-  ...(needsLedgerRecovery ? ['  then: authorise the current validators to continue the ledger'] : []),
-  ...(secrets?.formerHolders.length
-    ? [`  then: revoke ${secrets.formerHolders.join(', ')}, and replace the route secret, the CA and all tokens`]
-    : []),
-];
 
 /** Explains how absent members find the cluster again after a validator's address has gone. */
 const lostAddressLines = (dir: string, before: Snapshot, after: Snapshot, absentNames: readonly string[]) => {
@@ -106,19 +92,13 @@ const relayLines = ({ members }: Snapshot, pushResults: readonly PushResult[]): 
   return length === 0 ? [] : [`The validators pass it on to ${formatCount(length, 'device')}.`];
 };
 
-/** A validator that is down, revoked or replaced cannot erase its shares, and no validator can confirm that it has. */
-const wipeLines = (before: Snapshot, { members }: Snapshot): readonly string[] =>
-  before.members
-    .filter(({ peerId, role }) => role === 'validator' && !members.some((member) => member.peerId === peerId))
-    .map(({ name }) => `Once the change is complete, wipe any disk that ${name} has left: it can hold secret shares.`);
-
 const describeChange = ({ currentMembership, files }: Membership, change: MembershipChange): string => {
   const lines = [
     ...formatDifference(diffMemberships(currentMembership.snapshot, change.snapshot)),
     ...(change.hasNewCa ? ["  ~ the CA of the nats-servers' certificates (ca.pem)"] : []),
     ...parameterLines(files, currentMembership.snapshot, change.snapshot),
     ...adminLines(currentMembership.snapshot, change.snapshot),
-    ...(change.followUp ? planLines(change.followUp.plan) : []),
+    ...(change.plan ? planLines(change.plan).map((line) => `  ${line}`) : []),
   ];
   const { seq } = change.snapshot;
   const isResent = equalBytes(currentMembership.snapshot.hash, change.snapshot.hash);
@@ -150,12 +130,12 @@ export const confirmAndApplyMembership = async (
     { ...change, next: [...(change.next ?? []), ...(needsManualServerReload ? [serverHint(files.dir)] : [])] },
     hasHost,
   ).map((line) => output.rewriteCommands(line));
-  const waits = change.followUp?.waits === true;
+  const waits = change.waits === true;
   if (waits) output.message(nextLines.join('\n'));
   const outcome = await finishChange(
     context,
     { ...membership, connection: result.connection, currentMembership: change },
-    change.followUp,
+    change,
     result,
   );
   const finalResult = await recheckDelivery(membership, change.snapshot, result);
@@ -166,7 +146,7 @@ export const confirmAndApplyMembership = async (
   };
   // Removed and re-keyed nodes may be disconnected before they can reply, so they are not reported as unreachable.
   const rekeyedNodes = difference.changed.filter(({ fields }) => fields.includes('peer_id')).map(({ name }) => name);
-  const departingNodes = new Set([...names.removed, ...rekeyedNodes, change.followUp?.newValidator]);
+  const departingNodes = new Set([...names.removed, ...rekeyedNodes, change.newValidator]);
   const reportedResults = pushResults.filter(
     ({ node, error }) => error === null || !isUnreachable(error) || !departingNodes.has(node),
   );
@@ -183,7 +163,7 @@ export const confirmAndApplyMembership = async (
         ...(change.notes ?? []),
         ...(waits ? [] : nextLines),
         ...outcome.lines,
-        ...wipeLines(currentMembership.snapshot, change.snapshot),
+        ...(change.plan ? adviceLines(change.plan, (words) => commandFor(context, files.dir, words)) : []),
       ].join('\n'),
   );
   if (outcome.hasFailed) return exitCodes.failure;
@@ -207,7 +187,7 @@ export const reportDelivery = (
   context.output.warn(
     `the change is saved in ${dir}, but is not in effect on nodes that are already deployed. When a validator is reachable, and before you start a new or replaced node, run: ${commandFor(context, dir, pushCommandWords(dir))}`,
   );
-  if (next.followUp?.replacement !== undefined && !next.mayBeUndelivered)
+  if (next.replacement !== undefined && !next.mayBeUndelivered)
     context.output.warn(`if all validators are lost, run: ${commandFor(context, dir, ['rebuild'])}`);
   return (isRevocation(before, after) && !next.mayBeUndelivered) || equalBytes(before.hash, after.hash)
     ? exitCodes.failure

@@ -6,7 +6,6 @@
 import { isLoopback } from '../../../bus/nats/servers.ts';
 import { generateNkey } from '../../../protocol/identity/identity.ts';
 import type { Snapshot } from '../../../protocol/membership/types.ts';
-import { validatorsOf } from '../../../protocol/tokens/groupKey.ts';
 import type { Random } from '../../../runtime/world/world.ts';
 import { UsageError } from '../../errors.ts';
 import { findFreeServerPort, serversMax } from '../../host/servers/ports.ts';
@@ -22,7 +21,6 @@ import {
   type KnownServer,
   listServers,
   prepareServerFile,
-  readServerFile,
   type ServerJson,
 } from './serverFile.ts';
 import {
@@ -112,13 +110,6 @@ export const planNewServer = async (
     drafts: [prepareServerFile(clusterPaths(dir).node(name), file)],
   };
 };
-
-/** Lists the validators' servers. The membership omits some loopback addresses, which are only in `server.json`. */
-export const listMemberServers = ({ config, dir }: ClusterFiles, { members }: Snapshot): readonly NamedServer[] =>
-  validatorsOf(members).flatMap((member) => {
-    const [url = readServerFile(clusterPaths(dir).node(member.name))?.url] = serverUrlsOf(member, config.nats);
-    return url === undefined ? [] : { name: member.name, url };
-  });
 
 /** Returns the existing server URL of a member whose directory is missing here. */
 const urlOfMissingNode = ({ config }: ClusterFiles, members: Snapshot['members'], name: string): string | undefined => {

@@ -53,7 +53,7 @@ export interface CertificateOptions {
   /** The membership from which the validators and their TLS keys come, if it is not the current one. */
   readonly membersFrom?: SnapshotFields | undefined;
   /** Issues all certificates again for their existing keys, optionally with only the newest links. */
-  readonly renewal?: { readonly keptLinks?: number | undefined };
+  readonly renewal?: { readonly keptLinks?: number | undefined } | undefined;
 }
 
 interface CertificateRequest extends CertificateOptions {

@@ -1,11 +1,8 @@
 /** Plans NATS servers that have no files yet: their addresses and their `server.json`. */
-import { isDeepStrictEqual } from 'node:util';
 import { isLoopback } from '../../../bus/nats/servers.ts';
 import { toHex } from '../../../protocol/bytes.ts';
 import type { RandomBytes } from '../../../protocol/identity/identity.ts';
-import { UsageError } from '../../errors.ts';
 import { defaultRoutePort, defaultWebsocketPort, hostAndPort } from './addresses.ts';
-import type { NamedServer } from './certificateFiles.ts';
 import type { ServerJson } from './serverFile.ts';
 
 export interface ServerEndpoint {
@@ -43,14 +40,6 @@ export const serverJson = (
   { logins, secret }: Pick<ServerJson, 'logins'> & Pick<ServerJson['routes'], 'secret'>,
   peerRoutes: readonly string[],
 ): ServerJson => ({ url, websocketPort, routes: { port: routePort, secret, others: [...peerRoutes] }, logins });
-
-/** @throws UsageError if another validator's server has the address of this one */
-export const assertOwnAddress = ({ name, url }: NamedServer, servers: readonly NamedServer[]): void => {
-  const rival = servers.find(
-    (other) => other.name !== name && isDeepStrictEqual(hostAndPort(other.url), hostAndPort(url)),
-  );
-  if (rival !== undefined) throw new UsageError(`${rival.name} and ${name} would have the same address, ${url}`);
-};
 
 export const routeSecretBytes = 32;
 

@@ -32,7 +32,7 @@ import {
   type ServerJson,
 } from '../../files/servers/serverFile.ts';
 import { writeFileAtomic } from '../../files/write.ts';
-import { addressCheckName, reloadCheckName } from '../../membership/nextStep.ts';
+import { addressCheckName, reloadCheckName } from '../../membership/reports.ts';
 import { natsServerName } from '../../status/view.ts';
 import { hostRestartBudget } from '../hostSystem.ts';
 import type { ManagedServer } from './natsServer.ts';

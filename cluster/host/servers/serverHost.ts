@@ -10,7 +10,7 @@ import type { OpenTables } from '../../../storage/store.ts';
 import type { Clock } from '../../../timing/clock.ts';
 import { checkResultBuilders } from '../../checks/monitor.ts';
 import { messageOf } from '../../errors.ts';
-import { reloadCheckName } from '../../membership/nextStep.ts';
+import { reloadCheckName } from '../../membership/reports.ts';
 import { JetStreamServers, type JetStreamServersOptions } from './jetStreamServers.ts';
 import { type ManagedServer, startNatsServer } from './natsServer.ts';
 import { assertMayCreateStore } from './storeGuard.ts';

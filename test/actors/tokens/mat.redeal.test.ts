@@ -7,7 +7,7 @@ import { copyFileSync, readFileSync, renameSync, rmSync, statSync, utimesSync, w
 import { join } from 'node:path';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { acceptedGroupKeys, updateGroupKeys } from '../../../actors/tokens/groupKeys.ts';
-import { planValidatorChange } from '../../../cli/commands/membership/signing.ts';
+import { prepareChange } from '../../../cli/commands/membership/signing.ts';
 import { directoryChecks } from '../../../cli/doctor/directory.ts';
 import {
   clusterPaths,
@@ -17,7 +17,6 @@ import {
 } from '../../../cluster/files/clusterFiles.ts';
 import { type CreatedCluster, makeCluster } from '../../../cluster/files/makeCluster.ts';
 import { prepareMembershipFiles, updatedServerFile } from '../../../cluster/files/membershipFiles.ts';
-import { redealCluster, signNextMembership } from '../../../cluster/files/nextMembership.ts';
 import { nodePaths, readNodeFiles } from '../../../cluster/files/nodeFiles.ts';
 import { loadCluster } from '../../../cluster/files/readCluster.ts';
 import { readServerFile } from '../../../cluster/files/servers/serverFile.ts';
@@ -33,6 +32,7 @@ import { FactBoard } from '../../../runtime/core/messaging/facts.ts';
 import { MemoStore } from '../../../runtime/world/memory.ts';
 import { createRandom } from '../../../runtime/world/random.ts';
 import { createMemoryStore } from '../../../storage/memory/store.ts';
+import { signFields } from '../../support/cluster/signing.ts';
 import { commandContext } from '../../support/commandContext.ts';
 import { wrongClock } from '../../support/faults/clocks.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
@@ -46,15 +46,14 @@ const redeal = async (dir: string, threshold?: number, nowMs = clock.now()) => {
   const currentMembership = readClusterMembership(files);
   const { snapshot: stored } = currentMembership;
   const membership = { files, currentMembership, stored, connection: undefined, time: undefined };
-  const intent = { members: stored.members, threshold, rotatesSecrets: true };
-  const { tokenKey } = await planValidatorChange({ ...commandContext().context, random }, membership, intent);
-  const { next, result: redealt } = redealCluster({ files, currentMembership, nowMs, tokenKey });
+  const context = { ...commandContext().context, random, clock: wrongClock(clock, nowMs - clock.now()) };
+  const next = await prepareChange(context, membership, { type: 'redeal', threshold });
   const { drafts, envelope, routeSecret, snapshot } = next;
   writeFilesAtomic(files.dir, [
     ...drafts,
     ...prepareMembershipFiles(files.dir, snapshot, envelope, drafts, routeSecret),
   ]);
-  return redealt;
+  return { seq: snapshot.seq, groupKey: toHex(snapshot.groupKey), ...next.plan.secrets };
 };
 const shareIn = async (dir: string, node: string) =>
   readShareHeader((await readNodeFiles(clusterPaths(dir).node(node))).groupShare ?? new Uint8Array());
@@ -70,7 +69,7 @@ describe('mat redeal', () => {
     const { dir } = made;
     const before = await shareIn(dir, 'validator-1');
     const redealt = await redeal(dir);
-    expect(redealt).toMatchObject({ seq: 2, threshold: 2, validators: 3, overlapMs: 10_000 });
+    expect(redealt).toMatchObject({ seq: 2, threshold: 2 });
     // This verifies that all shares, memberships and keys are consistent.
     const { snapshot } = await loadCluster(dir);
     expect(toHex(snapshot.groupKey)).toBe(redealt.groupKey);
@@ -118,7 +117,7 @@ describe('mat redeal', () => {
     const currentMembership = readClusterMembership(files);
     const admin = readNkey(clusterPaths(made.dir).key('admin'));
     const change = withoutMember(currentMembership.snapshot, 'validator-3');
-    const { envelope, snapshot } = signNextMembership({ files, currentMembership, admin, nowMs: clock.now() }, change);
+    const { envelope, snapshot } = signFields({ files, currentMembership, admin, nowMs: clock.now() }, change);
     writeFilesAtomic(files.dir, prepareMembershipFiles(files.dir, snapshot, envelope));
     const check = async () =>
       (await directoryChecks(made.dir, undefined, clock)).find(({ name }) => name === 'validator-3');

@@ -1,8 +1,10 @@
 /** Tests what `status` promises and what the membership commands refuse for an observed placement. */
 import { expect, it } from 'vitest';
 import { describePlacement } from '../../../cluster/checks/placement.ts';
-import { type Departure, findLoss } from '../../../cluster/membership/departure.ts';
+import { readReports } from '../../../cluster/membership/reports.ts';
 import { toleranceOf, unknownTolerance } from '../../../cluster/status/tolerance.ts';
+import { findLosses } from '../../../protocol/membership/dataLoss.ts';
+import { validatorSetId } from '../../../protocol/membership/servers.ts';
 import { validatorNamesOf } from '../../../protocol/membership/types.ts';
 import { membershipOf, observe, type Scene } from '../../support/servers/observations.ts';
 
@@ -45,11 +47,16 @@ it('validators on one machine survive no failure, and nothing is promised withou
   expect(toleranceOf({ ...inputFor(three), checks: [passing('ledger')] })).toEqual(unknownTolerance);
 });
 
-const refusedActions = (scene: Scene, changes: Partial<Departure> = {}): string => {
-  const facts = { snapshot: membershipOf(scene), configuredNames: [], checks: checksIn(scene), isLocal: false };
-  return (['remove', 'revoke', 'replace'] as const)
-    .filter((action) => findLoss({ action, name: 'validator-1', ...facts, ...changes }) !== undefined)
-    .join(' ');
+const refusedActions = (scene: Scene, checks = checksIn(scene), configuredNames = ['validator-1']): string => {
+  const current = membershipOf(scene);
+  const configuredServers = configuredNames.map((name) => ({ name, url: '' }));
+  const reports = readReports(checks, validatorSetId(current));
+  const observation = { configuredServers, localNames: [], isLoopback: false, ...reports };
+  const departing = current.members.filter(({ name }) => name === 'validator-1');
+  const next = { ...current, members: current.members.filter((member) => !departing.includes(member)) };
+  const isRefused = (draining: string[]): boolean =>
+    findLosses({ current, next, departing, draining }, observation).some(({ remedy }) => remedy !== undefined);
+  return [isRefused(['validator-1']) && 'remove', isRefused([]) && 'revoke replace'].filter(Boolean).join(' ');
 };
 
 it.each<[string, Scene, string]>([
@@ -64,15 +71,21 @@ it.each<[string, Scene, string]>([
   expect(refusedActions(scene)).toBe(refused);
 });
 
-it('with a shared server, the primary has the only copy of the deliveries', () => {
-  const servedBy = (name: string) => ({
-    checks: [passing('routes', { sharesServer: true }), passing('deliveries', { detail: `served by ${name}` })],
-  });
-  expect(refusedActions(pair, servedBy('validator-1'))).toBe('remove revoke replace');
-  expect(refusedActions(pair, servedBy('validator-2'))).toBe('');
+it.each<[string, object | undefined, string]>([
+  ['serves secrets', { detail: 'any text' }, 'remove revoke replace'],
+  ['is down', undefined, 'remove revoke replace'],
+  ['is starting', { status: 'unknown', detail: 'starting' }, 'remove revoke replace'],
+  ['is drained', { status: 'warning', reason: 'drained' }, 'remove revoke replace'],
+  ['stores nothing', {}, ''],
+])('with a shared server, the first validator %s', (_, fields, refused) => {
+  const checks = [
+    passing('deliveries', { reporter: 'validator-2' }),
+    ...(fields ? [passing('deliveries', fields)] : []),
+  ];
+  expect(refusedActions(pair, checks, [])).toBe(refused);
 });
 
 it('without any report, nothing shows that an added validator has a copy', () => {
-  expect(refusedActions(pair, { checks: [], configuredNames: ['validator-1'] })).toBe('remove revoke replace');
-  expect(refusedActions(pair, { checks: [], configuredNames: ['validator-1', 'validator-2'] })).toBe('');
+  expect(refusedActions(pair, [])).toBe('remove revoke replace');
+  expect(refusedActions(pair, [], ['validator-1', 'validator-2'])).toBe('');
 });

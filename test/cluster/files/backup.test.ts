@@ -16,7 +16,6 @@ import {
   readClusterMembership,
   readNkey,
 } from '../../../cluster/files/clusterFiles.ts';
-import { signNextMembership } from '../../../cluster/files/nextMembership.ts';
 import { nodePaths } from '../../../cluster/files/nodeFiles.ts';
 import { loadCluster } from '../../../cluster/files/readCluster.ts';
 import { secretFile, writeFilesAtomic } from '../../../cluster/files/write.ts';
@@ -25,6 +24,7 @@ import { createClock } from '../../../index.ts';
 import { withRevokedMember } from '../../../protocol/membership/successor.ts';
 import { createRandom } from '../../../runtime/world/random.ts';
 import { sharedCluster } from '../../support/cluster/clusterFiles.ts';
+import { signFields } from '../../support/cluster/signing.ts';
 import { withEachByteChanged } from '../../support/faults/changedBytes.ts';
 import { watchFolderFlushes } from '../../support/faults/flushedFolders.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
@@ -166,7 +166,7 @@ test('a restored directory adopts the newest membership, so revoked members do n
   const currentMembership = readClusterMembership(files);
   expect(findOutdatedBackup(dir, currentMembership.snapshot)).toBeUndefined();
   const admin = readNkey(clusterPaths(dir).key('admin'));
-  const newest = signNextMembership(
+  const newest = signFields(
     { files, currentMembership, admin, nowMs },
     withRevokedMember(currentMembership.snapshot, 'device-1'),
   );

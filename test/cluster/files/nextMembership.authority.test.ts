@@ -7,17 +7,18 @@ import {
   readClusterMembership,
   readNkey,
 } from '../../../cluster/files/clusterFiles.ts';
-import { extractAdminProof, signNextMembership } from '../../../cluster/files/nextMembership.ts';
+import { extractAdminProof } from '../../../cluster/files/nextMembership.ts';
 import { nkeyOf } from '../../../protocol/identity/identity.ts';
 import { sharedCluster } from '../../support/cluster/clusterFiles.ts';
+import { signFields } from '../../support/cluster/signing.ts';
 
 const dir = sharedCluster({ validators: 1, devices: 0 });
 const newKey = (byte: number) => nkeyOf(new Uint8Array(32).fill(byte));
 const storedKey = (name: 'admin' | 'host' | 'operator' | 'viewer') => readNkey(clusterPaths(dir).key(name));
 
-const sign = (request: Partial<Parameters<typeof signNextMembership>[0]> = {}) => {
+const sign = (request: Partial<Parameters<typeof signFields>[0]> = {}) => {
   const files = readClusterFiles(dir);
-  return signNextMembership(
+  return signFields(
     {
       files,
       currentMembership: readClusterMembership(files),

@@ -10,13 +10,13 @@ import {
   readNkey,
 } from '../../../cluster/files/clusterFiles.ts';
 import { prepareMembershipFiles } from '../../../cluster/files/membershipFiles.ts';
-import { signNextMembership } from '../../../cluster/files/nextMembership.ts';
 import { writeFilesAtomic } from '../../../cluster/files/write.ts';
 import { createClock } from '../../../index.ts';
 import { encodeNkeyPublic } from '../../../protocol/nkeys.ts';
 import { createRandom } from '../../../runtime/world/random.ts';
 import { createCli } from '../../support/cli.ts';
 import { sharedCluster } from '../../support/cluster/clusterFiles.ts';
+import { signFields } from '../../support/cluster/signing.ts';
 
 const template = sharedCluster({ nats: { url: 'nats://127.0.0.1:1', websocketPort: 2 } });
 
@@ -31,7 +31,7 @@ test('doctor warns well before the revocation list is full, and a hand-over free
     const revoked = [...(currentMembership.snapshot.revoked ?? [])];
     while (revoked.length < count) revoked.push(encodeNkeyPublic(random.bytes(32)));
     const admin = readNkey(clusterPaths(dir).key('admin'));
-    const { envelope } = signNextMembership({ files, currentMembership, admin, nowMs: clock.now() }, { revoked });
+    const { envelope } = signFields({ files, currentMembership, admin, nowMs: clock.now() }, { revoked });
     writeFilesAtomic(dir, prepareMembershipFiles(dir, currentMembership.snapshot, envelope));
   };
   const warnings = async () =>

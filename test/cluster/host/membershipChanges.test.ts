@@ -10,7 +10,6 @@ import {
   readClusterMembership,
   readNkey,
 } from '../../../cluster/files/clusterFiles.ts';
-import { signNextMembership } from '../../../cluster/files/nextMembership.ts';
 import { followMembership, keepNodesStarted, startJoinedNodes } from '../../../cluster/host/membershipChanges.ts';
 import { createClock } from '../../../index.ts';
 import { snapshotSummaryOf, withoutMember } from '../../../protocol/membership/successor.ts';
@@ -18,6 +17,7 @@ import { verbs } from '../../../protocol/verbs.ts';
 import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
 import { sharedCluster } from '../../support/cluster/clusterFiles.ts';
+import { signFields } from '../../support/cluster/signing.ts';
 import { type Line, recordingLog } from '../../support/runtime/runtime.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
@@ -31,7 +31,7 @@ const setUp = () => {
   const current = readClusterMembership(files);
   const clock = createVirtualClock({ startMs: createClock().now() });
   const admin = readNkey(clusterPaths(dir).key('admin'));
-  const next = signNextMembership(
+  const next = signFields(
     { files, currentMembership: current, admin, nowMs: clock.now() },
     withoutMember(current.snapshot, 'device-1'),
   );

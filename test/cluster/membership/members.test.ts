@@ -3,11 +3,12 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import type { OperatorConnection } from '../../../cluster/connect.ts';
 import { readClusterFiles, readClusterMembership } from '../../../cluster/files/clusterFiles.ts';
-import { readAdministrator, signNextMembership } from '../../../cluster/files/nextMembership.ts';
+import { readAdministrator } from '../../../cluster/files/nextMembership.ts';
 import { replaceMembership } from '../../../cluster/membership/members.ts';
 import { IsochronError } from '../../../protocol/errors.ts';
 import { sharedCluster } from '../../support/cluster/clusterFiles.ts';
 import { statusOf } from '../../support/cluster/membership.ts';
+import { signFields } from '../../support/cluster/signing.ts';
 import { commandContext } from '../../support/commandContext.ts';
 import { treeOf } from '../../support/trees.ts';
 
@@ -21,7 +22,7 @@ const prepare = (ask?: (node: string, verb: string) => Promise<unknown>) => {
   const currentMembership = readClusterMembership(files);
   const membership = { files, currentMembership, stored: currentMembership.snapshot, connection, time: undefined };
   const admin = readAdministrator(join(dir, 'keys/admin.nk'));
-  const next = signNextMembership({ ...membership, admin, nowMs: context.clock.now() }, {});
+  const next = signFields({ ...membership, admin, nowMs: context.clock.now() }, {});
   const added = { file: join(dir, 'nodes/device-1/nats.nk'), content: 'key', mode: 0o600 };
   return { next, apply: () => replaceMembership(context, membership, { ...next, drafts: [...next.drafts, added] }) };
 };

@@ -1,16 +1,13 @@
 /** Which step follows from the validators' reports. */
 import { expect, test } from 'vitest';
-import {
-  addressCheckName,
-  findDueChange,
-  nextMembershipStep,
-  reloadCheckName,
-  replacementStep,
-  routeSecretFindings,
-} from '../../../cluster/membership/nextStep.ts';
+import { nextMembershipStep, routeSecretFindings } from '../../../cluster/membership/nextStep.ts';
+import { addressCheckName, readReports, reloadCheckName } from '../../../cluster/membership/reports.ts';
 
 const exposed = { name: 'route secret', routeSecret: { formerHolders: ['validator-1'], validatorSet: '2' } };
-const storage = (placement?: object) => ({ name: 'jetstream', placement });
+const storage = (placement?: object) => ({
+  name: 'jetstream',
+  placement: placement && { working: [], soleHolders: [], ...placement },
+});
 const drained = storage({ isSettled: true, validatorSet: '2' });
 
 test.each<[string, string, object[]]>([
@@ -32,8 +29,8 @@ test.each<[string, string, object[]]>([
   ],
 ])('if %s, the step is %s', (_, type, reports) => {
   const checks = reports.map((report) => ({ name: '', ready: true, reporter: 'validator-2', ...report }));
-  expect(nextMembershipStep(['validator-2'], checks).type).toBe(type);
-  expect(routeSecretFindings(checks)).toHaveLength(Number(reports.includes(exposed)));
+  expect(nextMembershipStep(['validator-2'], readReports(checks, '2')).type).toBe(type);
+  expect(routeSecretFindings(readReports(checks))).toHaveLength(Number(reports.includes(exposed)));
 });
 
 test.each([
@@ -42,11 +39,11 @@ test.each([
   ['the new directory', false, 5],
 ])('a replacement that finds %s keeps waiting: %s', (_, waits, installedRank) => {
   const checks = [{ name: 'member', ready: true, reporter: 'validator-2', installedRank }];
-  expect(replacementStep({ name: 'validator-2', rank: 5 }, checks)?.type === 'wait').toBe(waits);
+  expect(nextMembershipStep([], readReports(checks), { name: 'validator-2', rank: 5 }).type === 'wait').toBe(waits);
 });
 
 test('a further change that is due is reported, but does not fail the current one', () => {
   const checks = [{ name: 'signing', ready: false, reason: 'no share', reporter: 'v', needsAdministrator: true }];
-  expect(findDueChange(checks)).toBe('v: no share');
-  expect(nextMembershipStep(['v'], checks)).toEqual({ type: 'done' });
+  expect(readReports(checks).dueChange).toBe('v: no share');
+  expect(nextMembershipStep(['v'], readReports(checks))).toEqual({ type: 'done' });
 });

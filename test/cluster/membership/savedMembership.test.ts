@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { clusterPaths, readClusterFiles } from '../../../cluster/files/clusterFiles.ts';
-import { readAdministrator, signNextMembership } from '../../../cluster/files/nextMembership.ts';
+import { readAdministrator } from '../../../cluster/files/nextMembership.ts';
 import { readFilesToStart } from '../../../cluster/files/nodeFiles.ts';
 import type { VerifiedMembership } from '../../../cluster/membership/heldMembership.ts';
 import { saveMembership } from '../../../cluster/membership/savedMembership.ts';
@@ -10,6 +10,7 @@ import { createSigner } from '../../../protocol/crypto.ts';
 import { withoutMember, withUpdatedMember } from '../../../protocol/membership/successor.ts';
 import type { SnapshotFields } from '../../../protocol/membership/types.ts';
 import { writeCluster } from '../../support/cluster/clusterFiles.ts';
+import { signFields } from '../../support/cluster/signing.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
 const startNode = async (name: string) => {
@@ -19,7 +20,7 @@ const startNode = async (name: string) => {
   const node = await restart();
   const signer = { files: readClusterFiles(dir), admin: readAdministrator(clusterPaths(dir).key('admin')) };
   const sign = (change: Partial<SnapshotFields>, currentMembership: VerifiedMembership = node) =>
-    signNextMembership({ ...signer, currentMembership, nowMs: node.snapshot.genesisMs }, change);
+    signFields({ ...signer, currentMembership, nowMs: node.snapshot.genesisMs }, change);
   return { node, restart, sign };
 };
 

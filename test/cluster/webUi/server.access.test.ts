@@ -10,7 +10,12 @@ import { httpVerdict } from '../../support/web/requests.ts';
 const serve = async (): Promise<string> => {
   const clock = createVirtualClock({ startMs: 0 });
   const history = { timeline: async () => ({}), logs: () => [] };
-  const cluster = { name: 'lab', systemKey: '', jetStreamNodes: [], history };
+  const cluster = {
+    name: 'lab',
+    systemKey: '',
+    readSite: () => ({ configuredServers: [], localNames: [], isLoopback: true }),
+    history,
+  };
   const upstream = localUpstream(new MemoryHub({ clock }));
   const { url, close } = await serveWebUi({
     clock,

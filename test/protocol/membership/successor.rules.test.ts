@@ -8,6 +8,7 @@ import {
   nextSnapshot,
   snapshotSummaryOf,
   withoutMember,
+  withReplacedKeysRevoked,
   withRevokedMember,
   withUpdatedMember,
 } from '../../../protocol/membership/successor.ts';
@@ -51,7 +52,7 @@ test('revoking or rekeying a member bans both of its keys and retains earlier re
   });
   expect(rekeyed.revoked).toEqual(expected);
   // A removal and an addition under the same name, as the web UI can sign them together.
-  expect(nextSnapshot(current, 0, { members: rekeyed.members }).revoked).toEqual(expected);
+  expect(withReplacedKeysRevoked(current, { ...current, members: rekeyed.members }).revoked).toEqual(expected);
   expect(withUpdatedMember(current, device).revoked).toBeUndefined();
 });
 

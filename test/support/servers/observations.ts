@@ -35,6 +35,7 @@ export const membershipOf = ({ members }: Pick<Scene, 'members'>): Snapshot =>
       .map(([number, rank = number]) => ({
         name: `validator-${number}`,
         role: 'validator',
+        peerId: `U${rank}`,
         rank: Number(rank),
         addresses: [`/dns4/v${number}.example.com/tcp/4222`],
       })),

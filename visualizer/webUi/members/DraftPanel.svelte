@@ -6,8 +6,13 @@ import {
   signingTime,
   type VerifiedMembership,
 } from '../../../cluster/membership/heldMembership.ts';
-import { assertKeepsServer } from '../../../protocol/membership/servers.ts';
+import { adviceLines, planLines } from '../../../cluster/membership/planText.ts';
+import { applyEdits } from '../../../protocol/membership/intent.ts';
+import type { Site } from '../../../protocol/membership/observation.ts';
+import { planChange } from '../../../protocol/membership/plan.ts';
+import { plannedSnapshot, signPlan } from '../../../protocol/membership/signPlan.ts';
 import { diffMemberships } from '../../../protocol/membership/successor.ts';
+import { dealTokenKey } from '../../../protocol/tokens/groupKey.ts';
 import type { BrowserBus } from '../bus.ts';
 import OutcomeText from '../commands/OutcomeText.svelte';
 import { uiErrorText } from '../commands/outcome.ts';
@@ -15,36 +20,38 @@ import { countText } from '../text.ts';
 import {
   type AdminSession,
   addEdit,
-  applyEdits,
   type ClusterIdentity,
   draft,
-  type Edit,
-  signEdits,
+  type MembershipWatcher,
+  type StagedEdit,
+  toEdit,
 } from './members.svelte.ts';
-import { planEdits } from './planEdits.ts';
 import { publishOutcome } from './publishOutcome.ts';
 
 interface Props {
   readonly bus: BrowserBus;
   readonly membership: VerifiedMembership;
-  readonly edits: readonly Edit[];
+  readonly edits: readonly StagedEdit[];
   readonly administrator: AdminSession;
   readonly clusterIdentity: ClusterIdentity;
-  /** The validators that have a nats-server even if the membership lists no address for them. */
-  readonly jetStreamNodes: readonly string[];
-  readonly onpublished: (membership: VerifiedMembership) => void;
+  readonly site: Site;
+  readonly watcher: MembershipWatcher;
 }
-const { bus, membership, edits, administrator, clusterIdentity, jetStreamNodes, onpublished }: Props = $props();
+const { bus, membership, edits, administrator, clusterIdentity, site, watcher }: Props = $props();
 
 let joinRequest = $state('');
 let errorMessage = $state('');
 const { publication } = draft;
 
-const difference = $derived.by(() => {
+const planEdits = ({ snapshot }: VerifiedMembership, staged: readonly StagedEdit[]) =>
+  planChange(snapshot, { type: 'edit', edits: staged.map(toEdit) }, { ...site, ...watcher.observed });
+
+/** The plan for the staged edits, or the reason why they are refused. */
+const review = $derived.by(() => {
+  if (edits.length === 0) return undefined;
   try {
-    const editedMembership = applyEdits(membership.snapshot, edits);
-    assertKeepsServer(jetStreamNodes, membership.snapshot, editedMembership);
-    return diffMemberships(membership.snapshot, editedMembership);
+    const plan = planEdits(membership, edits);
+    return { plan, ...diffMemberships(membership.snapshot, { ...membership.snapshot, ...plan.fields }) };
   } catch (error) {
     return uiErrorText(error);
   }
@@ -54,8 +61,7 @@ const addMember = (event: SubmitEvent): void => {
   errorMessage = '';
   try {
     const edit = addEdit(joinRequest, clusterIdentity);
-    if (applyEdits(membership.snapshot, edits).members.some(({ name }) => name === edit.name))
-      throw new Error(`${edit.name} is already a member.`);
+    applyEdits(membership.snapshot, [...edits, edit].map(toEdit));
     draft.stage(clusterIdentity, (staged) => [...staged, edit]);
     joinRequest = '';
   } catch (error) {
@@ -63,26 +69,37 @@ const addMember = (event: SubmitEvent): void => {
   }
 };
 
-const publish = (): Promise<unknown> => {
+const publish = async (): Promise<unknown> => {
+  if (typeof review !== 'object') return;
   // The props can change while the requests below are pending. Sign only what the administrator has reviewed.
   const current = membership;
   const reviewedEdits = edits;
-  const signer = administrator;
+  const { plan: reviewedPlan, removed } = review;
+  const authority = { ...administrator, ...clusterIdentity };
   const send = async () => {
     const nowMs = signingTime(Date.now(), await fetchClusterTime(bus, Date.now()));
-    const editedMembership = applyEdits(current.snapshot, reviewedEdits);
-    const { draining, ...planned } = await planEdits(bus, current, editedMembership, jetStreamNodes);
-    const next = signEdits(current, reviewedEdits, signer, clusterIdentity, { nowMs, ...planned });
+    await watcher.observe(current.snapshot);
+    const plan = planEdits(current, reviewedEdits);
+    if (plan.warnings.some((warning) => !reviewedPlan.warnings.includes(warning)))
+      throw new Error('Nothing was changed, because there is a new warning. Review it, and publish again.');
+    const random = (length: number): Uint8Array => crypto.getRandomValues(new Uint8Array(length));
+    const tokenKey = plan.secrets && (await dealTokenKey(plan.fields.members, random, plan.secrets.threshold));
+    const fields = plannedSnapshot(current.snapshot, plan, nowMs, tokenKey);
+    const next = signPlan(current.snapshot, plan, fields, { ...authority, nowMs });
     const push = { envelope: next.envelope, currentSnapshot: current.snapshot, next: next.snapshot, by: 'admin page' };
     const outcome = publishOutcome(next.snapshot.seq, await pushMembership(bus, push));
     if (outcome.kind !== 'succeeded') return outcome;
     draft.stage(clusterIdentity, (staged) => staged.filter((edit) => !reviewedEdits.includes(edit)));
-    onpublished(next);
-    const advice = draining.map((name) => `Keep ${name} running until isochron membership apply succeeds.`);
-    return [outcome.text, ...advice].join('\n');
+    watcher.membership = next;
+    const draining = (plan.secrets?.draining ?? []).filter((name) => !site.localNames.includes(name));
+    return [
+      outcome.text,
+      ...draining.map((name) => `Keep ${name} running until isochron membership apply succeeds.`),
+      ...adviceLines(plan, (words) => `isochron ${words.join(' ')}`),
+    ].join('\n');
   };
   // A removal revokes the member's keys too.
-  const names = typeof difference === 'string' ? [] : difference.removed.map(({ name }) => name);
+  const names = removed.map(({ name }) => name);
   const loss = `The keys of ${names.join(', ')} will never be accepted again.`;
   const confirm = { question: 'Publish a permanent revocation?', loss, action: 'Revoke' };
   return publication.run(send, names.length > 0 ? { confirm } : {});
@@ -99,31 +116,37 @@ const publish = (): Promise<unknown> => {
   </form>
   {#if publication.isRunning}
     <p>Publishing the changes…</p>
-  {:else if typeof difference === 'string'}
-    <p class="bad" role="alert">{difference}. Undo the changes and start again.</p>
-  {:else if edits.length > 0}
+  {:else if typeof review === 'string'}
+    <p class="bad" role="alert">{review}.</p>
+  {:else if review !== undefined}
     <h2>Changes in version {membership.snapshot.seq + 1}</h2>
     <ul class="difference">
-      {#each difference.added as { name, role, peerId } (name)}
+      {#each review.added as { name, role, peerId } (name)}
         <li class="good">+ {name} ({role}) <code>{peerId}</code></li>
       {/each}
-      {#each difference.removed as { name, role } (name)}
+      {#each review.removed as { name, role } (name)}
         <li class="bad">− {name} ({role})</li>
       {/each}
-      {#each difference.changed as { name, fields } (name)}
+      {#each review.changed as { name, fields } (name)}
         <li class="warn">~ {name}: {fields.join(', ')}</li>
       {/each}
-      {#if difference.revoked.length > 0}
-        <li class="bad">! {countText(difference.revoked.length, 'key')} will be permanently revoked</li>
+      {#if review.revoked.length > 0}
+        <li class="bad">! {countText(review.revoked.length, 'key')} will be permanently revoked</li>
       {/if}
-      {#if difference.removed.some(({ role }) => role === 'validator')}
+      {#each planLines(review.plan) as line (line)}
+        <li class="warn">{line}</li>
+      {/each}
+      {#each review.plan.warnings as warning (warning)}
+        <li class="bad">! {warning}</li>
+      {/each}
+      {#if review.plan.departing.length > 0}
         <li class="bad">! A validator that leaves is permanently revoked, which ends all current tokens</li>
       {/if}
     </ul>
   {/if}
   {#if edits.length > 0}
     <div class="end">
-      <button class="primary" disabled={publication.isRunning || typeof difference === 'string'} onclick={publish}>
+      <button class="primary" disabled={publication.isRunning || typeof review === 'string'} onclick={publish}>
         Sign and publish
       </button>
       <button disabled={publication.isRunning} onclick={() => draft.stage(clusterIdentity, () => [])}>Undo all</button>

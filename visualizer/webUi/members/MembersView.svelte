@@ -3,6 +3,7 @@
 import { toHex } from '../../../protocol/bytes.ts';
 import { macWithColons, readMac } from '../../../protocol/mac.ts';
 import { parseMultiaddr } from '../../../protocol/membership/multiaddr.ts';
+import type { Site } from '../../../protocol/membership/observation.ts';
 import type { Member } from '../../../protocol/membership/types.ts';
 import type { BrowserBus } from '../bus.ts';
 import { askToConfirm } from '../commands/confirmation.ts';
@@ -15,19 +16,19 @@ import {
   type AdminSession,
   type ClusterIdentity,
   draft,
-  type Edit,
   MembershipWatcher,
   readAdminSession,
+  type StagedEdit,
 } from './members.svelte.ts';
 
 interface Props {
   readonly bus: BrowserBus;
   readonly clusterIdentity: ClusterIdentity;
-  readonly jetStreamNodes: readonly string[];
+  readonly site: Site;
   readonly administrator: AdminSession | undefined;
   readonly onadministrator: (administrator: AdminSession | undefined) => void;
 }
-const { bus, clusterIdentity, jetStreamNodes, administrator, onadministrator }: Props = $props();
+const { bus, clusterIdentity, site, administrator, onadministrator }: Props = $props();
 
 /**
  * How long before the administrator's authorisation expires a warning appears. It comes early, because renewal needs
@@ -47,7 +48,7 @@ const expiresAtMs = $derived(
 const remainingMs = $derived(expiresAtMs === undefined ? undefined : expiresAtMs - Date.now());
 
 /** Replaces a member's staged edit, or removes it. */
-const stageEdit = (name: string, ...next: Edit[]): void =>
+const stageEdit = (name: string, ...next: StagedEdit[]): void =>
   draft.stage(clusterIdentity, (staged) => [...staged.filter((edit) => edit.name !== name), ...next]);
 const stopEditing = async (): Promise<void> => {
   const loss = `This discards ${countText(edits.length, 'staged change')}.`;
@@ -141,8 +142,8 @@ const onsubmit = (event: SubmitEvent): void => {
       {#if watcher.step.type !== 'done' && watcher.step.type !== 'moveData'}
         <p class="warn" role="status">
           The last change is not complete: {watcher.step.reason}.
-          {#if watcher.step.type === 'recoverLedger' || watcher.step.type === 'rotateRouteSecret'}
-            Run <code>isochron membership apply</code> on the admin workstation.
+          {#if watcher.step.command !== undefined}
+            Run <code>isochron {watcher.step.command.join(' ')}</code> on the admin workstation.
           {/if}
         </p>
       {/if}
@@ -153,15 +154,7 @@ const onsubmit = (event: SubmitEvent): void => {
       {/if}
     </section>
     {#if administrator !== undefined}
-      <DraftPanel
-        {bus}
-        {membership}
-        {edits}
-        {administrator}
-        {clusterIdentity}
-        {jetStreamNodes}
-        onpublished={(next) => (watcher.membership = next)}
-      />
+      <DraftPanel {bus} {membership} {edits} {administrator} {clusterIdentity} {site} {watcher} />
     {/if}
     <!-- svelte-ignore a11y_no_noninteractive_tabindex (a scrolled area must be reachable by keyboard) -->
     <section class="panel scroll sideways" tabindex="0" aria-label="Members">

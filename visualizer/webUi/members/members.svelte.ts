@@ -4,27 +4,23 @@ import { askVerb } from '../../../bus/askVerb.ts';
 import {
   fetchMembership,
   fetchNewestMembership,
+  fetchTokenThreshold,
   type VerifiedMembership,
 } from '../../../cluster/membership/heldMembership.ts';
 import { type MembershipStep, nextMembershipStep } from '../../../cluster/membership/nextStep.ts';
-import { fetchChecks } from '../../../cluster/membership/placement.ts';
+import { fetchReports } from '../../../cluster/membership/placement.ts';
 import { fetchFleetReport } from '../../../cluster/status/fleetReport.ts';
 import { fromHex, toHex } from '../../../protocol/bytes.ts';
 import type { Signer } from '../../../protocol/cryptoTypes.ts';
 import { ignoreIsochronError } from '../../../protocol/errors.ts';
 import type { Envelope } from '../../../protocol/membership/envelope.ts';
+import type { Edit } from '../../../protocol/membership/intent.ts';
 import { decodeJoinRequest } from '../../../protocol/membership/joinRequest.ts';
-import { decodeAdminBundle, signSnapshot } from '../../../protocol/membership/sign.ts';
-import {
-  isSuccessor,
-  nextSnapshot,
-  withMember,
-  withRemovedMember,
-  withRevokedMember,
-} from '../../../protocol/membership/successor.ts';
-import type { SnapshotFields } from '../../../protocol/membership/types.ts';
+import type { Observation, Site } from '../../../protocol/membership/observation.ts';
+import { currentThreshold } from '../../../protocol/membership/secretsPlan.ts';
+import { decodeAdminBundle } from '../../../protocol/membership/sign.ts';
 import { type Snapshot, validatorNamesOf } from '../../../protocol/membership/types.ts';
-import { verifyAdminProof, verifySuccessor } from '../../../protocol/membership/verify.ts';
+import { verifyAdminProof } from '../../../protocol/membership/verify.ts';
 import { nkeySigner } from '../../../protocol/nkeys.ts';
 import type { VerbReply } from '../../../protocol/verbs.ts';
 import type { BrowserBus } from '../bus.ts';
@@ -50,6 +46,8 @@ export class MembershipWatcher {
   statuses = $state.raw<ReadonlyMap<string, MembershipStatusReply>>();
   /** What is still due after the last change. */
   step = $state.raw<MembershipStep>({ type: 'done' });
+  /** What the nodes have last reported. */
+  observed = $state.raw<Omit<Observation, keyof Site>>({});
   errorMessage = $state('');
   readonly #bus: BrowserBus;
   readonly #expectedIdentity: ClusterIdentity;
@@ -110,8 +108,16 @@ export class MembershipWatcher {
     const hash = toHex(snapshot.hash);
     if (statuses.size === 0 || [...statuses.values()].some((status) => status.snapshot?.hash !== hash))
       await this.read();
+    await this.observe(snapshot);
+  }
+
+  async observe(snapshot: Snapshot): Promise<void> {
+    const reports = await fetchReports(this.#bus, snapshot);
+    const threshold =
+      currentThreshold(snapshot, this.observed.threshold) ?? (await fetchTokenThreshold(this.#bus, snapshot));
+    this.observed = { ...reports, threshold };
     // The table already shows the validators that do not respond.
-    this.step = nextMembershipStep([], await fetchChecks(this.#bus, snapshot));
+    this.step = nextMembershipStep([], reports);
   }
 }
 
@@ -147,7 +153,7 @@ export const readAdminSession = (
 // ── Changes ──────────────────────────────────────────────────────────────────
 
 /** A staged change. It is plain data without secrets, so that the tab can store it. */
-export type Edit = { readonly name: string } & (
+export type StagedEdit = { readonly name: string } & (
   | { readonly kind: 'remove' | 'revoke' }
   | { readonly kind: 'add'; readonly joinRequest: string }
   | { readonly kind: 'change'; readonly macHex: string; readonly addresses: readonly string[] }
@@ -159,9 +165,11 @@ const storageKey = 'isochron.stagedEdits';
 class Draft {
   readonly publication = new Command();
   /** The edits by system key, because another cluster can later be served at the same address. */
-  edits = $state.raw<Readonly<Record<string, readonly Edit[]>>>(JSON.parse(sessionStorage.getItem(storageKey) ?? '{}'));
+  edits = $state.raw<Readonly<Record<string, readonly StagedEdit[]>>>(
+    JSON.parse(sessionStorage.getItem(storageKey) ?? '{}'),
+  );
 
-  stage({ systemKey }: ClusterIdentity, change: (edits: readonly Edit[]) => readonly Edit[]): void {
+  stage({ systemKey }: ClusterIdentity, change: (edits: readonly StagedEdit[]) => readonly StagedEdit[]): void {
     this.edits = { [systemKey]: change(this.edits[systemKey] ?? []) };
     sessionStorage.setItem(storageKey, JSON.stringify(this.edits));
   }
@@ -169,7 +177,7 @@ class Draft {
 export const draft = new Draft();
 
 /** Builds the edit for a join request printed by `isochron join`. @throws JoinRequestError, Error */
-export const addEdit = (line: string, { cluster, systemKey }: ClusterIdentity): Edit => {
+export const addEdit = (line: string, { cluster, systemKey }: ClusterIdentity): StagedEdit => {
   const request = decodeJoinRequest(line);
   const { member } = request;
   if (request.clusterId !== cluster || request.systemKey !== systemKey)
@@ -181,49 +189,8 @@ export const addEdit = (line: string, { cluster, systemKey }: ClusterIdentity): 
   return { name: member.name, kind: 'add', joinRequest: line };
 };
 
-const applyEdit = (fields: SnapshotFields, edit: Edit): Partial<SnapshotFields> => {
-  if (edit.kind === 'add') return withMember(fields, decodeJoinRequest(edit.joinRequest).member);
-  if (edit.kind !== 'change')
-    return (edit.kind === 'remove' ? withRemovedMember : withRevokedMember)(fields, edit.name);
-  const changed = { mac: fromHex(edit.macHex), addresses: edit.addresses };
-  return { members: fields.members.map((member) => (member.name === edit.name ? { ...member, ...changed } : member)) };
-};
-
-/** @throws MembershipError if an edited member no longer exists */
-export const applyEdits = (fields: SnapshotFields, edits: readonly Edit[]): SnapshotFields => {
-  let editedFields = fields;
-  for (const edit of edits) editedFields = { ...editedFields, ...applyEdit(editedFields, edit) };
-  return editedFields;
-};
-
-/** The inputs to the next membership version, apart from the edits. */
-interface SigningOptions extends Pick<SnapshotFields, 'settings'> {
-  /** The signing time, in Unix ms. */
-  readonly nowMs: number;
-  /** A new token key for the remaining validators. */
-  readonly tokenKey?: Pick<SnapshotFields, 'groupKey' | 'revoked' | 'signsAlone' | 'tokenShares'> | undefined;
-}
-
-/** Signs the next membership version, and verifies it as the nodes will. @throws MembershipError */
-export const signEdits = (
-  { snapshot }: VerifiedMembership,
-  edits: readonly Edit[],
-  { proof, signer }: AdminSession,
-  { cluster, systemKey }: ClusterIdentity,
-  { nowMs, settings = snapshot.settings, tokenKey }: SigningOptions,
-): VerifiedMembership => {
-  const { members, rankMax, revoked } = applyEdits(snapshot, edits);
-  const change = {
-    members,
-    ...(rankMax === undefined ? {} : { rankMax }),
-    ...(revoked === undefined ? {} : { revoked }),
-    ...tokenKey,
-    settings,
-  };
-  const envelope = signSnapshot(nextSnapshot(snapshot, nowMs, change), proof, signer);
-  const time = { atMs: nowMs, isSynchronized: true };
-  const next = verifySuccessor(envelope, { clusterId: cluster, systemKey, time }, snapshot);
-  // This is called only for its checks: it throws if the new version may not replace the current one.
-  isSuccessor(next, snapshot);
-  return { envelope, snapshot: next };
+export const toEdit = (edit: StagedEdit): Edit => {
+  if (edit.kind === 'add') return { kind: 'add', member: decodeJoinRequest(edit.joinRequest).member };
+  if (edit.kind !== 'change') return edit;
+  return { kind: 'change', name: edit.name, fields: { mac: fromHex(edit.macHex), addresses: edit.addresses } };
 };

@@ -4,11 +4,10 @@ import { spawn } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { loadAdministrator, signChange } from '../../../../cli/commands/membership/signing.ts';
+import { prepareChange } from '../../../../cli/commands/membership/signing.ts';
 import { openMembership } from '../../../../cluster/membership/members.ts';
-import { getMemberByName, withUpdatedMember } from '../../../../protocol/membership/successor.ts';
 import { createCli, mainFile } from '../../../support/cli.ts';
-import { argumentsOf, commandContext, initCluster } from '../../../support/commandContext.ts';
+import { commandContext, initCluster } from '../../../support/commandContext.ts';
 
 /** Passes a socket as sd_listen_fds(3) describes. Node.js has no public way to get a server's descriptor. */
 const activate = `
@@ -29,10 +28,8 @@ test('a new identity ends the process, which could not listen on the socket agai
 
   const { context, release } = commandContext({ globals: { dir } });
   const membership = await openMembership(context);
-  const { snapshot } = membership.currentMembership;
-  const member = { ...getMemberByName(snapshot, 'device-1'), mac: Uint8Array.of(2, 0, 0x5e, 0x10, 0, 9) };
-  const admin = loadAdministrator(context, argumentsOf('replace', { node: 'device-1' }), membership);
-  const { envelope } = signChange(context, membership, admin, withUpdatedMember(snapshot, member));
+  const edit = { kind: 'change', name: 'device-1', fields: { mac: Uint8Array.of(2, 0, 0x5e, 0x10, 0, 9) } } as const;
+  const { envelope } = await prepareChange(context, membership, { type: 'edit', edits: [edit] });
   await release();
   writeFileSync(join(cli.root, 'next.json'), JSON.stringify(envelope));
   await cli.call('membership', 'push', 'next.json', '--dir', dir, '--yes');

@@ -5,10 +5,11 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { readClusterFiles, readClusterMembership } from '../../../../cluster/files/clusterFiles.ts';
 import { prepareMembershipFiles } from '../../../../cluster/files/membershipFiles.ts';
-import { readAdministrator, signNextMembership } from '../../../../cluster/files/nextMembership.ts';
+import { readAdministrator } from '../../../../cluster/files/nextMembership.ts';
 import { readNodeFiles } from '../../../../cluster/files/nodeFiles.ts';
 import { writeFilesAtomic } from '../../../../cluster/files/write.ts';
 import { createCli } from '../../../support/cli.ts';
+import { signFields } from '../../../support/cluster/signing.ts';
 import { initCluster } from '../../../support/commandContext.ts';
 import { startClosingServer } from '../../../support/servers/closingServer.ts';
 
@@ -32,7 +33,7 @@ const createCluster = async ({
     const { envelope, snapshot } = membership();
     const currentMembership = { envelope, snapshot: { ...snapshot, settings: undefined, signsAlone: undefined } };
     const admin = readAdministrator(join(dir, 'keys/admin.nk'));
-    const next = signNextMembership({ files: readClusterFiles(dir), currentMembership, admin, nowMs: Date.now() }, {});
+    const next = signFields({ files: readClusterFiles(dir), currentMembership, admin, nowMs: Date.now() }, {});
     writeFilesAtomic(dir, prepareMembershipFiles(dir, next.snapshot, next.envelope));
   }
   const read = (folder: string): string => readFileSync(join(dir, folder, 'isochron.json'), 'utf8');

@@ -44,7 +44,6 @@ test.each<[string, Values]>([
   ['add validators one at a time', { more: ['b'], role: 'validator' }],
   ['--mac applies only', { more: ['b'], mac: '020000000099' }],
   ['the limit is 1000', { more: Array.from({ length: 997 }, (_, index) => `b${index}`) }],
-  ['too many arguments', { action: 'remove', operand: 'device-1', more: ['b'] }],
 ])('a batch that is refused with "%s" changes nothing', async (message, values) => {
   const before = treeOf(dir);
   await expect(add(values)).rejects.toThrow(message);
@@ -57,6 +56,7 @@ test.each([
   ['# north site\n\nname\nb\n', "devices.txt:3: 'name' looks like a title row"],
   ['\ndevices\nb\n', "devices.txt:2: 'devices' looks like a title row"],
   ['device-name\nb\n', "devices.txt:1: 'device-name' looks like a title row"],
+  ['site-devices\nb\n', "devices.txt:1: 'site-devices' looks like a title row"],
   ['Serial Number\nb\n', "devices.txt:1: 'Serial Number' looks like a title row"],
   ['b\nsensor\nhostname\nc\n', "devices.txt:3: 'hostname' looks like a title row"],
 ])('a wrong entry in the file %j is reported with its line', async (text, message) => {

@@ -5,12 +5,13 @@ import { expect, test } from 'vitest';
 import { awaitStep } from '../../../../cli/commands/membership/apply.ts';
 import { finishChange } from '../../../../cli/commands/membership/finish.ts';
 import { readClusterFiles, readClusterMembership } from '../../../../cluster/files/clusterFiles.ts';
-import { readAdministrator, signNextMembership } from '../../../../cluster/files/nextMembership.ts';
+import { readAdministrator } from '../../../../cluster/files/nextMembership.ts';
 import { isConfirmedByNodes } from '../../../../cluster/membership/members.ts';
 import { IsochronError } from '../../../../protocol/errors.ts';
 import { createVirtualClock } from '../../../../runtime/clock/virtualClock.ts';
 import { sharedCluster } from '../../../support/cluster/clusterFiles.ts';
 import { statusOf } from '../../../support/cluster/membership.ts';
+import { signFields } from '../../../support/cluster/signing.ts';
 import { commandContext } from '../../../support/commandContext.ts';
 
 const dir = sharedCluster({ validators: 2, devices: 0 });
@@ -35,7 +36,7 @@ test('a server without a responding validator does not confirm a membership', as
 test('a validator that accepts a change and then falls silent does not count as reloaded', async () => {
   const { clock, context, membership, messages } = prepareCommand();
   const result = { nodes: [{ node: 'validator-1', error: null }] };
-  await Promise.all([finishChange(context, membership as never, undefined, result as never), clock.advance(20_000)]);
+  await Promise.all([finishChange(context, membership as never, {}, result as never), clock.advance(20_000)]);
   expect(messages.join('')).toContain('validator-1 accepted the change, but did not confirm');
 });
 
@@ -44,7 +45,7 @@ test.each([
   [['validator-1'], false],
 ])('a command waits only for validators that were running when it began: %j', async (runningValidators, waits) => {
   const { clock, context, membership, messages } = prepareCommand();
-  const followUp = { plan: { draining: [], needsLedgerRecovery: true } };
+  const followUp = { admin: {}, plan: { secrets: { draining: [], formerHolders: [] }, needsLedgerRecovery: true } };
   const outcome = finishChange(
     context,
     membership as never,
@@ -61,7 +62,7 @@ test('waiting ends when another administrator has changed the validators', async
   const { clock, context, membership } = prepareCommand(replies);
   const admin = readAdministrator(join(dir, 'keys/admin.nk'));
   const members = membership.currentMembership.snapshot.members.slice(0, 1);
-  const { envelope, snapshot } = signNextMembership({ ...membership, admin, nowMs: Date.now() }, { members });
+  const { envelope, snapshot } = signFields({ ...membership, admin, nowMs: Date.now() }, { members });
   const step = awaitStep(context, membership as never, {
     timeoutMs: 60_000,
     validators: ['validator-2'],

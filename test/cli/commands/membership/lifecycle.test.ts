@@ -5,13 +5,14 @@ import { expect, onTestFinished, test } from 'vitest';
 import { run as init } from '../../../../cli/commands/cluster/init.ts';
 import { run as membership } from '../../../../cli/commands/membership/membership.ts';
 import { redeal } from '../../../../cli/commands/membership/redeal.ts';
-import { loadAdministrator, signChange } from '../../../../cli/commands/membership/signing.ts';
+import { loadAdministrator } from '../../../../cli/commands/membership/signing.ts';
 import { readClusterFiles, readClusterMembership } from '../../../../cluster/files/clusterFiles.ts';
 import { findUnrevokedMembers } from '../../../../cluster/files/formerMembers.ts';
 import { openMembership, replaceMembership } from '../../../../cluster/membership/members.ts';
-import { currentThreshold } from '../../../../protocol/membership/plan.ts';
+import { currentThreshold } from '../../../../protocol/membership/secretsPlan.ts';
 import { getMemberByName, loginKeysOf, withoutMember } from '../../../../protocol/membership/successor.ts';
 import { encodeNkeyPublic } from '../../../../protocol/nkeys.ts';
+import { signFields } from '../../../support/cluster/signing.ts';
 import { argumentsOf, commandContext } from '../../../support/commandContext.ts';
 import { startClosingServer } from '../../../support/servers/closingServer.ts';
 import { temporaryDirectory } from '../../../support/temporary.ts';
@@ -71,7 +72,11 @@ test('a member that an earlier release has removed is found, and revoked when it
   const keys = keysOf('device-1');
   const opened = await openMembership(context);
   const admin = loadAdministrator(context, {}, opened);
-  await replaceMembership(context, opened, signChange(context, opened, admin, withoutMember(snapshot(), 'device-1')));
+  await replaceMembership(
+    context,
+    opened,
+    signFields({ ...opened, admin, nowMs: Date.now() }, withoutMember(snapshot(), 'device-1')),
+  );
   expect(findUnrevokedMembers(dir, snapshot())).toEqual([{ name: 'device-1', keys }]);
   await change({ action: 'add', operand: 'device-1', role: 'device' });
   expect([revoked(), findUnrevokedMembers(dir, snapshot())]).toEqual([keys, []]);
@@ -84,7 +89,11 @@ test('revoking a former member keeps the earlier revocations', async () => {
     formerKeys.push(...keysOf('device-1'));
     const opened = await openMembership(context);
     const admin = loadAdministrator(context, {}, opened);
-    await replaceMembership(context, opened, signChange(context, opened, admin, withoutMember(snapshot(), 'device-1')));
+    await replaceMembership(
+      context,
+      opened,
+      signFields({ ...opened, admin, nowMs: Date.now() }, withoutMember(snapshot(), 'device-1')),
+    );
     await change({ action: 'add', operand: 'device-1', role: 'device' });
     expect(revoked()).toEqual(formerKeys);
   }

@@ -9,10 +9,10 @@ import {
   readClusterMembership,
   readNkey,
 } from '../../../../cluster/files/clusterFiles.ts';
-import { signNextMembership } from '../../../../cluster/files/nextMembership.ts';
 import { installCertificates } from '../../../../cluster/files/servers/certificateFiles.ts';
 import { createAuthority } from '../../../../cluster/files/servers/certificates.ts';
 import { withRevokedMember } from '../../../../protocol/membership/successor.ts';
+import { signFields } from '../../../support/cluster/signing.ts';
 import { initCluster } from '../../../support/commandContext.ts';
 import { temporaryDirectory } from '../../../support/temporary.ts';
 
@@ -29,7 +29,7 @@ test('a node installs a renewed certificate that both CA certificates verify, bu
   const files = readClusterFiles(dir);
   const admin = readNkey(clusterPaths(dir).key('admin'));
   const request = { files, currentMembership: readClusterMembership(files), admin, nowMs: Date.now(), renewal: {} };
-  const renew = () => signNextMembership(request, {}).snapshot.settings;
+  const renew = () => signFields(request, {}).snapshot.settings;
   const renewed = renew();
   expect(installCertificates(machine, 'validator-2', renewed)).toBe(true);
   const [authority, after] = [read(machine, 'ca.pem'), read(machine, 'cert.pem')];
@@ -51,7 +51,7 @@ test('the membership retains the certificates after all node directories have be
   const files = readClusterFiles(dir);
   const admin = readNkey(clusterPaths(dir).key('admin'));
   const next = (currentMembership: ReturnType<typeof readClusterMembership>, change: object) =>
-    signNextMembership({ files, currentMembership, admin, nowMs: Date.now() }, change);
+    signFields({ files, currentMembership, admin, nowMs: Date.now() }, change);
   const first = next(readClusterMembership(files), {});
   rmSync(join(dir, 'nodes'), { recursive: true });
   const { settings } = next(first, withRevokedMember(first.snapshot, 'device-1')).snapshot;

@@ -11,7 +11,6 @@ import {
   readMembership,
   readNkey,
 } from '../../../../cluster/files/clusterFiles.ts';
-import { signNextMembership } from '../../../../cluster/files/nextMembership.ts';
 import { nodePaths } from '../../../../cluster/files/nodeFiles.ts';
 import { planNewServer } from '../../../../cluster/files/servers/newServer.ts';
 import {
@@ -25,6 +24,7 @@ import { planLocalServers } from '../../../../cluster/host/servers/ports.ts';
 import { withServerIdentity } from '../../../../cluster/host/servers/serverIdentity.ts';
 import { createRandom, createSeededRandom } from '../../../../runtime/world/random.ts';
 import { sharedCluster, writeCluster } from '../../../support/cluster/clusterFiles.ts';
+import { signFields } from '../../../support/cluster/signing.ts';
 import { temporaryDirectory } from '../../../support/temporary.ts';
 
 const hosts = ['v1.example.com', '192.0.2.2', '[2001:db8::3]'];
@@ -97,7 +97,7 @@ it('a validator that joins later gets a server, which the others find through th
   const server = await planNewServer(found, snapshot, name, 'tls://berlin.example.com:4300', createRandom());
   const admin = readNkey(clusterPaths(dir).key('admin'));
   const request = { files: found, currentMembership: readClusterMembership(found), admin, nowMs: Date.now() };
-  const { drafts } = signNextMembership({ ...request, servers: [server!] }, {});
+  const { drafts } = signFields({ ...request, servers: [server!] }, {});
   writeFilesAtomic(dir, [...drafts, ...server!.drafts]);
   const member = { ...snapshot.members[0], name, addresses: server?.addresses ?? [] } as (typeof snapshot.members)[0];
   const next = { ...found, snapshot: { ...snapshot, members: [...snapshot.members, member] } };
@@ -139,12 +139,7 @@ it('the route secret changes only when a validator that knows it leaves', async 
     (
       await dealShares({ files: found, currentMembership }, found.snapshot.members, createRandom(), {
         threshold: 1,
-        thresholdBefore: 1,
-        keepsRouteSecret,
-        formerHolders: [],
-        formerKeys: [],
-        revokedKeys: [],
-        signsAlone: false,
+        routeSecret: keepsRouteSecret ? 'known' : 'new',
       })
     ).routeSecret;
   expect(await secretAfter(true)).toBe(own?.routes.secret);
