@@ -6,7 +6,8 @@
  * - the scope, which owns the timers and subscriptions, and releases them at the exit;
  * - the saver, which saves the state so that a later incarnation can resume from it (runtime/core/state/);
  * - the hooks, through which the instance reports to its supervisor;
- * - for a singleton or a keyed actor, the transaction, which adds each successful dispatch to the next commit.
+ * - for a singleton or a keyed actor, the transaction, which adds each successful dispatch to the next commit, and
+ *   the executions, which keep the code of its tasks running after a crash.
  *
  * A dispatch is one synchronous run of the actor's code, for an event, a timer or a task result. An error during a
  * dispatch crashes the instance, and the state is saved after each successful dispatch.
@@ -30,6 +31,7 @@ import { errorStack } from '../errorStack.ts';
 import { crashFields, PreviewError, toExitReason, UnitStateError } from '../errors.ts';
 import type { Effects } from '../machine/effects.ts';
 import type { Engine, EngineHost } from '../machine/engine.ts';
+import type { Executions, MachineExit } from '../machine/executions.ts';
 import type { PersistedState } from '../machine/persistedState.ts';
 import type { EventPreview } from '../machine/preview.ts';
 import { continueJobWait } from '../machine/storedJobWait.ts';
@@ -70,9 +72,8 @@ import {
   type InstanceParts,
   type StartOptions,
 } from './instanceParts.ts';
-import type { ResourceCounts, Scope, ScopeOwner } from './scope.ts';
+import type { ResourceCounts, Scope, ScopeOwner, TimeSlicing } from './scope.ts';
 import { type Subscriber, Subscriptions } from './subscriptions.ts';
-import type { TimeSlicing } from './transaction.ts';
 
 /** So few overdue timers fire without a break, which keeps the handling of an ordinary event synchronous. */
 const unslicedTimersMax = 8;
@@ -106,6 +107,8 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
   crashError: unknown;
   /** How many timers `fireOverdue` has yet to fire, in this time slice or a later one. It is 0 for the last few. */
   overdueCount = 0;
+  /** Set by `createParts`, for an inline singleton or keyed actor. */
+  executions: Executions | undefined;
   readonly environment: InstanceEnvironment;
   readonly hooks: ChildHooks;
   readonly #status: ActorStatus;
@@ -159,6 +162,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     } catch (error) {
       this.#phase = 'ended';
       this.#status.end();
+      transaction?.activation?.executions?.close();
       throw error;
     }
   }
@@ -213,11 +217,13 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
 
   /** Replaces the machine with one that starts from the state that `getState` returns, or from scratch. */
   #restartMachine(getState: () => StateToRestore | undefined): void {
+    const exit = this.#phase === 'resumeFailed' ? 'crashed' : 'stopped';
     this.#phase = 'stopping';
     this.environment.transaction?.discardDispatch();
     this.#announcements?.discard();
     this.#parts.engine.existingTasks?.holdUncommitted();
     this.#parts.scope.close();
+    this.executions?.detach(exit);
     this.#parts.engine.stop();
     this.#phase = 'running';
     try {
@@ -436,7 +442,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
   #isIdle(timersMax: number): boolean {
     const { timers, effects, subscriptions } = this.held;
     const isBusy = effects + subscriptions > 0 || this.#parts.engine.hasRunningEffects;
-    return !isBusy && timers <= timersMax;
+    return !isBusy && timers <= timersMax && this.executions?.isIdle !== false;
   }
 
   get hasDeferredEvents(): boolean {
@@ -495,7 +501,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
   stop(): void {
     if (!this.isOpen) return;
     this.#phase = 'stopping';
-    const pendingWork = this.#release();
+    const pendingWork = this.#release('stopped');
     const onStopped = () => this.#finish('ended', { type: 'shutdown' });
     if (pendingWork === undefined) onStopped();
     else void pendingWork.then(onStopped);
@@ -535,6 +541,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     if (this.#isSingleton) this.environment.transaction?.discardDispatch();
     this.#stateSaver?.durable?.discardStaged();
     this.#idempotencyKeys?.onDispatchEnded(/* hasFailed */ true);
+    if (this.isOpen) this.executions?.removeCause(this.engine.cause);
     if (this.isOpen && this.#removeCrashCause(error) && this.#phase === 'resuming') this.#phase = 'resumeFailed';
     else this.#finish('crashed', toExitReason(error, crashLocation));
   }
@@ -810,6 +817,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
       this.#scheduleRunner?.onSaved();
       this.#idempotencyKeys?.onDispatchEnded(/* hasFailed */ false);
       this.#reportCancelledRetries(cancelledEvents);
+      this.executions?.onSaved();
       this.#parts.engine.existingTasks?.onSaved();
     } catch (error) {
       this.crash(error);
@@ -823,14 +831,17 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
   }
 
   /** Stops the machine and frees its resources. The promise, if any, resolves when running effects have settled. */
-  #release(): Promise<unknown> | undefined {
+  #release(exit: MachineExit): Promise<unknown> | undefined {
     this.#saveBeforeExit();
-    const pendingWork = this.#parts.scope.close();
+    const pendingEffects = this.#parts.scope.close();
+    const pendingTasks = this.executions?.detach(exit);
     this.#observer = undefined;
     this.#parts.engine.stop();
     if (this.#announcements === undefined) this.#status.publishExitFacts();
     else this.#announcements.onExit(() => this.#status.publishExitFacts());
-    return pendingWork;
+    return pendingEffects && pendingTasks
+      ? Promise.all([pendingEffects, pendingTasks])
+      : (pendingEffects ?? pendingTasks);
   }
 
   #saveBeforeExit(): void {
@@ -847,7 +858,8 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     const isOpen = this.isOpen;
     this.#phase = phase;
     this.#exitReason = reason;
-    if (isOpen) void this.#release();
+    const exit = reason.type === 'normal' ? 'finished' : 'stopped';
+    if (isOpen) void this.#release(phase === 'crashed' ? phase : exit);
     this.#status.end();
     if (reason.type === 'normal') {
       this.#stateSaver?.durable?.forget();

@@ -9,6 +9,7 @@ import { type RunOptions, withInternalOptions } from '../definition/job.ts';
 import { requireSynchronous } from '../definition/synchronous.ts';
 import type { Effects } from '../machine/effects.ts';
 import { Engine, type EngineHost, withBoundEffects } from '../machine/engine.ts';
+import { type ExecutionOwner, Executions } from '../machine/executions.ts';
 import type { PersistedState } from '../machine/persistedState.ts';
 import type { Envelope } from '../messaging/envelope.ts';
 import { type ActorRouter, createRecipients, nullRouter, type PoolFinder } from '../messaging/recipient.ts';
@@ -16,7 +17,7 @@ import type { RuntimeWorld } from '../runtimeWorld.ts';
 import { type StateToRestore, withRenewedContext } from '../state/restoration.ts';
 import { StateSaver } from '../state/stateSaver.ts';
 import { runAttributedTo } from './attribution.ts';
-import { Scope, type ScopeOwner } from './scope.ts';
+import { Scope } from './scope.ts';
 import type { Subscriber, SubscriberParts } from './subscriptions.ts';
 import type { KeyedTransaction, Transaction } from './transaction.ts';
 
@@ -55,14 +56,8 @@ export interface InstanceEnvironment extends Pick<StartOptions, 'inbox' | 'route
 }
 
 type Incarnation = Subscriber &
-  EngineHost &
-  ScopeOwner & {
-    getIdempotencyKey(): Promise<string>;
-    readonly wantsEmitted: boolean;
-    readonly isInTransaction: boolean;
-    /** See `Tasks.claimJobRetry`. */
-    claimJobRetry(job: string): boolean;
-  };
+  Omit<EngineHost, 'executions'> &
+  ExecutionOwner & { executions: Executions | undefined; readonly wantsEmitted: boolean };
 
 const noEffects: Effects = {};
 
@@ -88,12 +83,14 @@ export const createParts = (
 ): InstanceParts => {
   const { definition } = owner;
   const key = environment.keyed?.key ?? '';
-  const scope = new Scope(environment.world.clock, owner);
+  const scope = new Scope<ExecutionOwner>(environment.world.clock, owner);
+  const executions = takeExecutions(owner, environment);
+  owner.executions = executions;
   try {
     return runAttributedTo(owner, () => {
-      const world = needsWorld(definition) ? createActorWorld(owner, environment, scope) : undefined;
-      const effects = (world && (definition.effects?.(world, key) as unknown as Effects)) ?? noEffects;
-      checkEffects(definition, effects);
+      const provided = executions?.provided ?? provideEffects(definition, environment, executions?.scope ?? scope);
+      if (executions !== undefined) executions.provided = provided;
+      const { world, effects } = provided as Pick<InstanceParts, 'world' | 'effects'>;
       const input = world && requireSynchronous('`input`', definition.input?.(world, key));
       const machine = withBoundEffects(definition);
       const stateToRestore = savedState && withRenewedContext({ ...definition, machine }, savedState, input);
@@ -103,39 +100,52 @@ export const createParts = (
     });
   } catch (error) {
     scope.close();
+    executions?.close();
     throw error;
   }
+};
+
+/** Returns what the previous instance has left running, or else a new table. */
+const takeExecutions = (owner: Incarnation, { transaction }: InstanceEnvironment): Executions | undefined => {
+  const holder = transaction?.activation;
+  if (holder?.executions?.scope.open) holder.executions.attach(owner);
+  else if (holder !== undefined) holder.executions = new Executions(owner);
+  return holder?.executions;
+};
+
+const provideEffects = (definition: AnyDefinition, environment: InstanceEnvironment, scope: Scope<ExecutionOwner>) => {
+  const world = needsWorld(definition) ? createActorWorld(environment, scope) : undefined;
+  const effects =
+    (world && (definition.effects?.(world, environment.keyed?.key ?? '') as unknown as Effects)) ?? noEffects;
+  checkEffects(definition, effects);
+  return { world, effects };
 };
 
 /**
  * Builds an actor's World (its injected environment). The cast is safe, because definitions that use cluster-only
  * fields run only on cluster nodes, which provide those fields.
  */
-const createActorWorld = (
-  owner: Incarnation,
-  { world, log, router = nullRouter }: InstanceEnvironment,
-  scope: Scope,
-) => {
-  const isInTransaction = () => owner.isInTransaction;
-  const recipients = createRecipients({ id: owner.id, router, scope, incarnation: owner, isInTransaction });
+const createActorWorld = ({ world, log, router = nullRouter }: InstanceEnvironment, scope: Scope<ExecutionOwner>) => {
+  const isInTransaction = () => scope.owner.isInTransaction;
+  const recipients = createRecipients({ id: scope.owner.id, router, scope, incarnation: scope.owner, isInTransaction });
   const actorWorld = {
     ...world,
     clock: scope,
     log,
     ...recipients,
-    pool: withJobRetries(recipients.pool, owner),
-    idempotencyKey: () => owner.getIdempotencyKey(),
+    pool: withJobRetries(recipients.pool, scope),
+    idempotencyKey: () => scope.owner.getIdempotencyKey(),
   };
   return actorWorld as unknown as SubscriberParts['world'];
 };
 
 /** A task that is retried by its dead letter would otherwise get the stored error of its durable job again. */
 const withJobRetries =
-  (findPool: PoolFinder, owner: Incarnation): PoolFinder =>
+  (findPool: PoolFinder, scope: Scope<ExecutionOwner>): PoolFinder =>
   (job, name) => {
     const pool = findPool(job, name);
     const withRetry = <Options extends RunOptions>(options: Options): Options =>
-      options?.id !== undefined && owner.claimJobRetry(`${pool.id}/${options.id}`)
+      options?.id !== undefined && scope.owner.claimJobRetry(`${pool.id}/${options.id}`)
         ? withInternalOptions(options, { restartsJob: true })
         : options;
     return {

@@ -6,7 +6,13 @@
  * There may be ten thousand scopes and most own little, so each collection is created lazily.
  */
 import type { Clock, Timer } from '../../../timing/clock.ts';
-import type { TimeSlicing } from './transaction.ts';
+
+/** Shares the event loop between the timers of many actors and the rest of the application. */
+export interface TimeSlicing {
+  hasTimeLeft(): boolean;
+  /** Returns undefined if the caller may run now, and otherwise a promise that resolves in a later turn. */
+  resume(): Promise<void> | undefined;
+}
 
 /** The incarnation that owns a scope. */
 export interface ScopeOwner {
@@ -48,7 +54,9 @@ const actorExitedReason = new DOMException('the actor has exited', 'AbortError')
 const noTimers: readonly OverdueTimer[] = [];
 const isDeadline = (timer: Timer): timer is Deadline => 'dueElapsedMs' in timer;
 
-export class Scope implements Clock {
+export class Scope<Owner extends ScopeOwner = ScopeOwner> implements Clock {
+  /** Only the scope of a World that outlives a crash changes its owner (executions.ts). */
+  owner: Owner;
   #isOpen = true;
   /** Maps each handle that `after` returned to the timer of the underlying clock. */
   #timers: Map<Timer, Timer> | undefined;
@@ -56,11 +64,10 @@ export class Scope implements Clock {
   #effectControllers: Set<AbortController> | undefined;
   #pendingWork: Set<Promise<unknown>> | undefined;
   readonly #baseClock: Clock;
-  readonly #owner: ScopeOwner;
 
-  constructor(clock: Clock, owner: ScopeOwner) {
+  constructor(clock: Clock, owner: Owner) {
     this.#baseClock = clock;
-    this.#owner = owner;
+    this.owner = owner;
   }
 
   get open(): boolean {
@@ -133,7 +140,7 @@ export class Scope implements Clock {
     try {
       release();
     } catch (error) {
-      this.#owner.releaseFailed(error);
+      this.owner.releaseFailed(error);
     }
   }
 
@@ -163,14 +170,14 @@ export class Scope implements Clock {
 
   /** A deadline that waits for its turn counts as overdue meanwhile, so that no event can overtake it. */
   #fireInTurn(handle: Timer, run: () => void, isOverdue: boolean): void {
-    const owner = this.#owner;
     const fire = (): void => {
+      const { owner } = this;
       if (this.#timers?.has(handle) !== true) return;
       if (isOverdue || owner.overdueCount) owner.fireOverdue?.(true);
       if (owner.overdueCount) this.#fireInTurn(handle, run, isOverdue);
       else if (this.#timers?.delete(handle)) owner.guard(run);
     };
-    const turn = isDeadline(handle) || owner.overdueCount ? owner.turns?.resume() : undefined;
+    const turn = isDeadline(handle) || this.owner.overdueCount ? this.owner.turns?.resume() : undefined;
     if (turn === undefined) fire();
     else void turn.then(fire);
   }
@@ -202,7 +209,7 @@ export class Scope implements Clock {
       const fire = (): void => {
         if (this.#timers?.has(handle) !== true) return;
         this.cancel(handle);
-        this.#owner.guard(handle.run);
+        this.owner.guard(handle.run);
       };
       timers.push({ lateMs: elapsedMs - handle.dueElapsedMs, fire });
     }
@@ -216,7 +223,7 @@ export class Scope implements Clock {
   soon(run: () => void): void {
     if (!this.#isOpen) return;
     this.#baseClock.soon(() => {
-      if (this.#isOpen) this.#owner.guard(run);
+      if (this.#isOpen) this.owner.guard(run);
     });
   }
 }

@@ -5,20 +5,17 @@
  */
 import type { AnyEventObject } from 'xstate';
 import type { Admission } from '../child/draining.ts';
+import type { ExecutionHolder } from '../machine/executions.ts';
 import type { MachineView } from '../machine/view.ts';
+import type { TimeSlicing } from './scope.ts';
 
 export type Transaction = SingletonTransaction | KeyedTransaction;
-
-/** Shares the event loop between the timers of many actors and the rest of the application. */
-export interface TimeSlicing {
-  hasTimeLeft(): boolean;
-  /** Returns undefined if the caller may run now, and otherwise a promise that resolves in a later turn. */
-  resume(): Promise<void> | undefined;
-}
 
 interface DispatchBoundary extends Admission {
   /** Undefined in a thread or process, whose event loop the actor has to itself. */
   readonly turns?: TimeSlicing;
+  /** Outlives the instance. Undefined in a thread or process, which ends with its instance. */
+  readonly activation?: ExecutionHolder;
   /** The machine has handled an event, a delay or a task result. The events that it sent belong in the next commit. */
   acceptDispatch(): void;
   /** The last dispatch has failed, so the events that it sent must be dropped. The instance may or may not exit. */

@@ -75,8 +75,13 @@ export class EffectRunner {
     const controller = new AbortController();
     const { signal } = controller;
     const path = pathOf(actor).join('/');
-    recordOf(actor).controller = controller;
-    host.scope.beginEffect(controller);
+    const { execution } = recordOf(actor);
+    const { scope } = execution ?? host;
+    if (execution === undefined) recordOf(actor).controller = controller;
+    else execution.abort = () => scope.endEffect(controller);
+    scope.beginEffect(controller);
+    const finish = (event: AnyEventObject): void =>
+      execution === undefined ? host.guard(() => actor.send(event)) : execution.onResult(event);
     const send = (event: AnyEventObject): void => {
       if (signal.aborted) host.onLateResult();
       else if (path === actor.id) host.deliverEnvelope({ event, source: 'activity' }, actor);
@@ -84,15 +89,15 @@ export class EffectRunner {
     };
     const onDone = (output: unknown): void => {
       if (signal.aborted) host.onLateResult();
-      else host.guard(() => actor.send({ type: effectDoneType, output }));
+      else finish({ type: effectDoneType, output });
     };
     const onFailed = (error: unknown): void => {
-      if (!signal.aborted) host.guard(() => actor.send({ type: effectFailedType, error }));
+      if (!signal.aborted) finish({ type: effectFailedType, error });
     };
     try {
       const jobWait = host.resumeJobWait(actor, signal);
       const result = jobWait ?? this.#call({ path, actor }, name, input, signal, send);
-      if (jobWait === undefined && isPromiseLike(result)) host.scope.awaitOnStop(result);
+      if (jobWait === undefined && isPromiseLike(result)) scope.awaitOnStop(result);
       if (isTask) Promise.resolve(result).then(onDone, onFailed);
       else if (isPromiseLike(result)) result.then(undefined, onFailed);
     } catch (error) {

@@ -40,6 +40,7 @@ import {
   collectMicrosteps,
   countSelections,
   delayedSendsOf,
+  hasStopped,
   interceptEvents,
   isEventHandled,
   logicOf,
@@ -130,7 +131,7 @@ export class Engine {
     }
     const { status, error } = this.view();
     if (status === 'error') throw new UnrestorableError(errorText(error), { cause: error });
-    this.#restoration = new Restoration(this.#actor, savedState);
+    this.#restoration = new Restoration(this.#actor, savedState, host.executions);
   }
 
   #installInterceptor(): void {
@@ -144,7 +145,9 @@ export class Engine {
    */
   #onInterceptedEvent(...relayArgs: Parameters<Relay>): void {
     const [source, target, event] = relayArgs;
-    if (this.#pausedEvents !== undefined) this.#pausedEvents.push(relayArgs);
+    const isFromSurvivor = source === undefined && hasStopped(this.#actor);
+    if (isFromSurvivor && this.host.executions !== undefined) this.host.executions.forward(pathOf(target), event);
+    else if (this.#pausedEvents !== undefined) this.#pausedEvents.push(relayArgs);
     else if (!this.host.isDispatching) this.host.guard(() => this.#onInterceptedEvent(...relayArgs));
     else {
       const isTimer = source === target && isMachine(logicOf(target));
@@ -168,7 +171,8 @@ export class Engine {
     this.#restoration.resumeState(this.state, this.#clock.now());
     const { restoredWork } = this.#restoration;
     if (restoredWork.length > 0) this.host.idempotencyKeys?.adopt(restoredWork);
-    for (const task of restoredWork) if (recordOf(task).phase === 'held') this.tasks.watch(task);
+    for (const task of restoredWork)
+      if (recordOf(task).phase === 'held' || recordOf(task).retriedJobs) this.tasks.watch(task);
     // Subscribe only now, so that the host never sees the machine without its children.
     this.#actor.subscribe(this.host);
     this.host.next(this.view());
@@ -272,6 +276,10 @@ export class Engine {
     if (source === 'activity') this.cause ??= { source: activity, target, event };
     if (source === 'schedule') this.cause ??= { target, event, isScheduled: true, resetEvent: prepareReset(event) };
     target.send(event);
+  }
+
+  sendToPath(path: ActorPath, event: AnyEventObject): void {
+    path.reduce<AnyActorRef | undefined>((actor, id) => actor?.getSnapshot().children?.[id], this.#actor)?.send(event);
   }
 
   /** Computes the root machine's next state, and tells the host about the event and whether it was handled. */

@@ -2,7 +2,8 @@
  * Everything that the runtime knows about one task, beyond XState's snapshot. Other children, such as activities, use
  * the same record. It is created on first use and lives as long as the child, so an idle actor has none.
  */
-import type { AnyActorRef } from 'xstate';
+import type { AnyActorRef, AnyEventObject } from 'xstate';
+import type { Scope } from '../instance/scope.ts';
 import type { AwaitedJob, PersistedChild, RetryState, TaskFailure, TaskResumption } from './persistedState.ts';
 
 /**
@@ -15,12 +16,22 @@ import type { AwaitedJob, PersistedChild, RetryState, TaskFailure, TaskResumptio
  */
 type TaskPhase = 'waiting' | 'held' | 'committing' | 'running' | 'backoff' | 'awaitingJob';
 
+/** A task's running code, which may outlive the task's machine (execution.ts). */
+export interface DetachedRun {
+  readonly scope: Scope;
+  /** Whoever starts the code sets this. */
+  abort: () => void;
+  onResult(event: AnyEventObject): void;
+}
+
 export class TaskRecord {
   phase: TaskPhase = 'running';
   /** The failed attempts so far. */
   retry: RetryState | undefined;
   idempotencyKey: string | undefined;
+  /** An effect has either a controller or an execution. */
   controller: AbortController | undefined;
+  execution: DetachedRun | undefined;
   /** Set once the task has been abandoned with a dead letter. */
   failure: TaskFailure | undefined;
   /** What to store if the live snapshot is unusable, as for a placeholder or a failed task. */
@@ -45,6 +56,11 @@ const recordSymbol: unique symbol = Symbol('task');
 type RecordHolder = AnyActorRef & { [recordSymbol]?: TaskRecord };
 
 export const findRecord = (task: RecordHolder): TaskRecord | undefined => task[recordSymbol];
+
+/** Gives a restored task the record of the task whose code is still running. */
+export const inheritRecord = (task: RecordHolder, previous: RecordHolder, execution: DetachedRun): void => {
+  task[recordSymbol] = Object.assign(recordOf(previous), { phase: 'running', storedForm: undefined, execution });
+};
 
 export const recordOf = (task: RecordHolder): TaskRecord => {
   task[recordSymbol] ??= new TaskRecord();

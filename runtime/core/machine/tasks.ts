@@ -22,6 +22,7 @@ import type { RestorationHost } from '../state/restoration.ts';
 import { planTaskRetry } from '../state/taskRetries.ts';
 import { isIdempotentTask, sourceOfTask, type TaskSlots } from '../state/taskSlots.ts';
 import { isStorable } from '../state/values.ts';
+import type { Executions } from './executions.ts';
 import { preserveInput } from './taskInput.ts';
 import { createFailureEvent, findJobLogic, isTaskLogic } from './taskLogic.ts';
 import { findRecord, recordOf } from './taskRecord.ts';
@@ -32,6 +33,8 @@ import { hasStopped, logicOf, replaceLogic, runningActorsOf } from './xstatePriv
 export interface TaskHost {
   readonly definition: AnyDefinition;
   readonly scope: Scope;
+  /** Undefined unless this is an inline keyed actor or singleton. */
+  readonly executions: Executions | undefined;
   readonly tracing: Tracing | undefined;
   /** Whether the state is saved after each dispatch. */
   readonly isSaved: boolean;
@@ -120,11 +123,16 @@ export class Tasks implements DrainableTasks {
     const start: AnyActorLogic['start'] = (_snapshot, actorScope) => {
       const nextInput = mayRunLater ? preserveInput(task) : undefined;
       const startAttempt = (): void => {
-        const snapshot = task.getSnapshot();
-        logic.start?.(nextInput === undefined ? snapshot : { ...snapshot, input: nextInput() }, actorScope);
+        const { executions, scope } = this.#host;
+        const snapshot = nextInput === undefined ? task.getSnapshot() : { ...task.getSnapshot(), input: nextInput() };
+        // A wait for a durable job has no code to keep running, and simply starts again after a crash.
+        if (executions === undefined || awaitsDurableJob || awaitsJob(task)) return logic.start?.(snapshot, actorScope);
+        const releaseSlot = this.#host.findTaskSlots(task)?.takeOver(task, scope);
+        executions.add({ task, logic, releaseSlot, isCommitted: needsCommit }).run(snapshot, actorScope);
       };
       launch = { task, logic, startAttempt: bindToTrace(this.#host.tracing, startAttempt), needsCommit };
-      if (this.#postpone(launch)) return;
+      const hasSurvivedCrash = findRecord(task)?.execution !== undefined;
+      if (hasSurvivedCrash || this.#postpone(launch)) return;
       if (mayRunLater) this.#run(launch);
       else startAttempt();
     };

@@ -404,6 +404,33 @@ export const createRejectionEvent = (error: unknown): AnyEventObject => ({
   data: error,
 });
 
+const withOverrides = <T extends object>(target: T, overrides: Readonly<Record<PropertyKey, unknown>>): T =>
+  new Proxy(target, {
+    get: (_, name) => (Object.hasOwn(overrides, name) ? overrides[name] : Reflect.get(target, name)),
+  });
+
+/**
+ * Starts promise logic so that stopping its actor neither aborts it nor discards its result. XState does both through
+ * `self` and `system`, so the logic gets proxies of them. `run.task` is the actor that currently waits for the result.
+ */
+export const startDetachedPromise = (
+  logic: AnyActorLogic,
+  snapshot: Snapshot<unknown>,
+  actorScope: AnyActorScope,
+  run: { readonly task: AnyActorRef; abort: () => void; onResult(event: AnyEventObject): void },
+): void => {
+  const self = withOverrides(actorScope.self, { getSnapshot: () => snapshot });
+  const relay: Relay = (source, target, event) => {
+    if (target !== self) return systemOf(self)._relay(source, target, event);
+    run.abort = () => {};
+    run.onResult(event);
+  };
+  const system = withOverrides(actorScope.system, { _relay: relay, get: (id: string) => run.task.system.get(id) });
+  const scope = { ...actorScope, self, system };
+  run.abort = () => logic.transition(snapshot, { type: 'xstate.stop' }, scope);
+  logic.start?.(snapshot, scope);
+};
+
 export const isObservableSnapshot = (snapshot: object): boolean => '_subscription' in snapshot;
 
 /** Whether a child reports its snapshots to its parent, for `onSnapshot`. */

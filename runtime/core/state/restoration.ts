@@ -23,6 +23,7 @@ import { InterruptedError } from '../errors.ts';
 import { type InitialContext, initialContextOf } from '../evolution/initialContext.ts';
 import { isCompleteStateValue } from '../evolution/stateNames.ts';
 import { copyChanges } from '../machine/copyChanges.ts';
+import type { Executions } from '../machine/executions.ts';
 import type { PersistedChild, PersistedState } from '../machine/persistedState.ts';
 import { isTaskLogic } from '../machine/taskLogic.ts';
 import { findRecord, recordOf } from '../machine/taskRecord.ts';
@@ -88,6 +89,8 @@ interface RestoredChild {
   readonly path: ActorPath;
   /** Whether `actor` is a placeholder for a child that has no usable snapshot. */
   readonly isPlaceholder: boolean;
+  /** Whether this is a task whose code is still running, so that it is neither interrupted nor started again. */
+  readonly hasSurvived: boolean;
 }
 
 /** The delay of a timer that is due at this very moment. A delay of 0 would not count as a deadline. */
@@ -98,6 +101,7 @@ const snapshotOf = (actor: AnyActorRef): AnyMachineSnapshot => actor.getSnapshot
 export class Restoration {
   readonly #root: AnyActor;
   readonly #stateToRestore: StateToRestore;
+  readonly #executions: Executions | undefined;
   /** A parent comes before its children. */
   readonly #children: RestoredChild[] = [];
   readonly #actorsByPath = new Map<string, AnyActorRef>();
@@ -107,10 +111,11 @@ export class Restoration {
    * @param root an actor that was created from `rootSnapshotOf` and has not started
    * @throws UnrestorableError when a child machine does not have its stored state
    */
-  constructor(root: AnyActor, stateToRestore: StateToRestore) {
+  constructor(root: AnyActor, stateToRestore: StateToRestore, executions?: Executions) {
     const { context, invoked, finished = [], entryOrder } = stateToRestore.state;
     this.#root = root;
     this.#stateToRestore = stateToRestore;
+    this.#executions = executions;
     this.#actorsByPath.set(pathKey([]), root);
     for (const stored of [...invoked, ...finished]) this.#createChild(stored, undefined);
     if (this.#children.length > 0) reserveIds(root, new Set(this.#children.map(({ stored }) => stored.id)));
@@ -131,11 +136,13 @@ export class Restoration {
   #createChild(stored: PersistedChild, parent: RestoredChild | undefined): void {
     const owner = parent?.actor ?? this.#root;
     const path = [...(parent?.path ?? []), stored.id];
-    const restorableChild = resolveRestorableChild(snapshotOf(owner).machine, stored);
+    const survivor = isRunningTask(stored) && !stored.hasFailed ? this.#executions?.findSurvivor(path) : undefined;
+    const hasSurvived = survivor !== undefined;
+    const restorableChild = resolveRestorableChild(snapshotOf(owner).machine, stored) ?? survivor;
     const { id, source: src, systemId } = stored;
     // Enable `onSnapshot` events now only for tasks, which restart from scratch. `resumeState` enables them for the
     // other children.
-    const syncSnapshot = stored.syncSnapshot === true && isRunningTask(stored);
+    const syncSnapshot = stored.syncSnapshot === true && isRunningTask(stored) && !hasSurvived;
     const snapshot =
       restorableChild?.snapshot ?? (hasFinished(stored) ? { ...(stored.snapshot as object) } : undefined);
     const actor = createActor(restorableChild?.logic ?? inertLogic, {
@@ -148,7 +155,8 @@ export class Restoration {
     });
     const { status, error } = actor.getSnapshot();
     if (status === 'error' && !hasFinished(stored)) throw new UnrestorableError(errorText(error), { cause: error });
-    const child = { stored, actor, owner, parent, path, isPlaceholder: restorableChild === undefined };
+    survivor?.moveTo(actor);
+    const child = { stored, actor, owner, parent, path, isPlaceholder: restorableChild === undefined, hasSurvived };
     this.#children.push(child);
     this.#actorsByPath.set(pathKey(path), actor);
     if (restorableChild !== undefined && !hasFinished(stored))
@@ -173,7 +181,7 @@ export class Restoration {
 
   /** Call this after the root has started. It starts the child machines and the timers, and runs no user code. */
   resumeState(state: MachineState, nowMs: number): void {
-    for (const { actor, stored, path, isPlaceholder } of this.#children) {
+    for (const { actor, stored, path, isPlaceholder, hasSurvived } of this.#children) {
       const record = recordOf(actor);
       record.failure = stored.failure && this.#resolveRefs(stored.failure, path);
       record.retry = stored.retry;
@@ -181,7 +189,7 @@ export class Restoration {
       else record.savedJob = stored.resumption;
       if (hasFinished(stored)) stopChildSilently(actor, {});
       else if (isPlaceholder) record.storedForm = stored;
-      else if (!isRunningTask(stored)) {
+      else if (hasSurvived || !isRunningTask(stored)) {
         actor.start();
         if (stored.syncSnapshot === true) resumeSnapshotSync(actor);
       }
@@ -224,7 +232,8 @@ export class Restoration {
    */
   resumeWork(host: RestorationHost, nowMs: number): void {
     const work = this.#children.filter(
-      ({ stored, isPlaceholder }) => !hasFinished(stored) && (isPlaceholder || isRunningTask(stored)),
+      ({ stored, isPlaceholder, hasSurvived }) =>
+        !hasSurvived && !hasFinished(stored) && (isPlaceholder || isRunningTask(stored)),
     );
     for (const child of work)
       if (child.stored.hasFailed === true || !this.#isSafeToStart(child)) this.#reportInterruption(child, host);

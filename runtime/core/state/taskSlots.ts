@@ -38,6 +38,15 @@ export class TaskSlots {
     return isFree;
   }
 
+  /** Keeps a task's slot in use, even beyond the task's machine, until the returned function is called. */
+  takeOver(task: AnyActorRef, scope: Scope): (() => void) | undefined {
+    const release = this.#releases.get(task);
+    if (release === undefined) return undefined;
+    this.#releases.delete(task);
+    scope.removeCleanup(release);
+    return () => this.#releaseSlot();
+  }
+
   /** Frees the slot of a task that has not ended, but is not running either. */
   release(task: AnyActorRef): void {
     this.#releases.get(task)?.();

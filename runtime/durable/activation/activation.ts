@@ -26,6 +26,7 @@ import type { AnyDefinition } from '../../core/definition/define.ts';
 import { hasEventType } from '../../core/definition/machineNames.ts';
 import { crashFields, UnitStateError } from '../../core/errors.ts';
 import type { DispatchResult } from '../../core/instance/dispatch.ts';
+import type { Executions } from '../../core/machine/executions.ts';
 import { exposeCaller } from '../../core/messaging/caller.ts';
 import type { FailedEvent } from '../../core/messaging/deadLetterQueue.ts';
 import {
@@ -137,6 +138,8 @@ export interface HandleOptions<R, T> {
 export class Activation<R extends Runner> {
   /** Runs the actor's machine. Undefined until the record has been loaded. */
   runner: R | undefined;
+  /** The running tasks, which outlive a crash of the machine and a reload of the record. */
+  executions: Executions | undefined;
   readonly poisonGuard: PoisonGuard;
   readonly #options: ActivationOptions<R>;
   readonly #operations: Operation<R>[] = [];
@@ -147,6 +150,8 @@ export class Activation<R extends Runner> {
   #pauseEnded: Deferred<void> | undefined;
   /** Whether the activation has ended with everything committed. */
   #isPassivated = false;
+  /** The record of an oversized commit, until the stored one has been loaded again. */
+  #rolledBackRecord: ActorRecord | undefined;
   #delayedCommit: DelayedCommit | undefined;
   #isDraining = false;
   /** The actor's key, which is known once the record has been loaded. */
@@ -200,6 +205,7 @@ export class Activation<R extends Runner> {
       ownership,
       onChange,
       senderSweep,
+      findRolledBack: () => this.#rolledBackRecord,
       outbox: { clock, random, tracing, router, maySend, fence, waits, timeSlices },
       letters: {
         clock,
@@ -333,6 +339,7 @@ export class Activation<R extends Runner> {
           for (let wait = this.#whenCommittable(runner); wait instanceof Promise; wait = this.#whenCommittable(runner))
             await wait;
           const pendingWrite = this.#beginCommit(runner, round);
+          this.executions?.onCommitting();
           if (pendingWrite instanceof Promise) await pendingWrite;
           const historyWrite = pendingWrite === false ? undefined : runner.record.onCommitted();
           if (historyWrite !== undefined) await historyWrite;
@@ -365,6 +372,7 @@ export class Activation<R extends Runner> {
   /** Starts using a loaded runner, and delivers the outbox events and dead letters that its record still holds. */
   #attachRunner(runner: R): void {
     this.runner = runner;
+    this.#rolledBackRecord = undefined;
     this.#key = runner.record.key;
     if (this.hasEnded) this.#discard(runner);
     else runner.record.flush();
@@ -392,8 +400,13 @@ export class Activation<R extends Runner> {
     const [operation, secondOperation] = round;
     if (!(error instanceof RecordTooLargeError) || operation === undefined || this.hasEnded) throw error;
     if (secondOperation === undefined && operation.source !== 'caller' && operation.source !== 'outbox') throw error;
-    if (this.runner !== undefined) this.#discard(this.runner);
+    this.executions?.rollBackCommit();
+    this.runner?.kill();
+    this.#rolledBackRecord = this.runner?.record;
+    this.#rolledBackRecord?.rollBack();
     this.runner = undefined;
+    // Running tasks need the record to be loaded again. A failure to do so is reported through `onFailure`.
+    if (this.executions?.isEmpty === false) this.whenCommitted().catch(() => undefined);
     if (secondOperation === undefined) operation.reject(error);
     else this.#operations.unshift(...round.map((operation) => ({ ...operation, needsOwnCommit: true })));
   }
@@ -717,12 +730,14 @@ export class Activation<R extends Runner> {
     if (!this.#end()) return;
     this.#isPassivated = true;
     this.runner?.stop();
+    this.executions?.close();
     this.runner?.record.close();
   }
 
   /** Ends the activation at once and discards what is not committed, because another process may run the actor. */
   abort(error: unknown = this.#actorMovedError): void {
     if (this.#end() && this.runner !== undefined) this.#discard(this.runner);
+    this.executions?.close();
     for (const { reject } of this.#operations.splice(0)) reject(error);
   }
 
@@ -732,6 +747,7 @@ export class Activation<R extends Runner> {
     this.#phase = 'ended';
     this.#delayedCommit?.cancel();
     this.#pauseEnded?.resolve();
+    this.#rolledBackRecord?.close();
     this.poisonGuard.releaseLock();
     return true;
   }

@@ -40,6 +40,8 @@ export interface RecordOptions {
   readonly ownership: Ownership;
   /** Called when the record has changed and must be committed. */
   readonly onChange: () => void;
+  /** Returns the record of an oversized commit. Running tasks still use its store and its outbox, so they are reused. */
+  readonly findRolledBack?: () => ActorRecord | undefined;
   readonly outbox: Omit<OutboxOptions, 'onChange' | 'checkSpace'>;
   readonly letters: UnstoredLettersOptions;
   /** Tells how long a deleted actor must keep its deduplication table (senderSweep.ts). */
@@ -143,7 +145,9 @@ export class ActorRecord {
     this.#finalState = stored?.done;
     this.#progressedAtMs = stored?.atMs;
     this.version = predecessor?.version ?? stored?.version ?? 0;
-    this.#current = predecessor === undefined ? { record: this } : predecessor.#current;
+    const rolledBack = options.findRolledBack?.();
+    const previous = predecessor ?? rolledBack;
+    this.#current = previous === undefined ? { record: this } : previous.#current;
     this.#current.record = this;
     this.#erasesOldVersions = stored?.remnant?.erases === true;
     this.#hasEvidence = stored !== undefined;
@@ -164,8 +168,8 @@ export class ActorRecord {
       return entry && decodeEntry(key, entry, () => {});
     };
     const checkSpace = createSpaceCheck(this.#current);
-    this.outbox =
-      predecessor?.outbox ?? new Outbox({ onChange, checkSpace, ...options.outbox }, takeEntry(outboxSuffix));
+    const storedOutbox = takeEntry(outboxSuffix);
+    this.outbox = previous?.outbox ?? new Outbox({ onChange, checkSpace, ...options.outbox }, storedOutbox);
     this.letters = predecessor?.letters ?? new UnstoredLetters(options.letters, takeEntry(unstoredLettersSuffix));
     const origins = takeEntry(deduplicationKeySuffix);
     const emitted = takeEntry(emittedEventsKeySuffix);
@@ -177,7 +181,9 @@ export class ActorRecord {
     this.history = options.openHistory?.(takeEntry(historySuffix));
     const otherBytes = (): number => this.outbox.bytes + this.#tableBytes + this.requests.pagedBytes;
     const space = bytesMax === undefined ? undefined : { key: this.key, bytesMax, otherBytes };
-    this.store = new ActorStore(id, entries, () => this.#markChanged(), entryBytesMax, space);
+    const onWrite = (): void => this.#markChanged();
+    this.store =
+      rolledBack?.store.reset(entries, onWrite, space) ?? new ActorStore(id, entries, onWrite, entryBytesMax, space);
     this.crashMarks = new CrashMarks(this.store, this.stateKey, options.ownership);
     const keys = [...entries.keys()];
     const hasCommittedFailures = keys.some((key) => key.endsWith(committedFailuresSuffix));
@@ -431,6 +437,12 @@ export class ActorRecord {
     if (this.unreadableReason !== undefined) return;
     this.outbox.flush();
     this.letters.flush();
+  }
+
+  /** Gives up this record after its commit was too large. */
+  rollBack(): void {
+    this.outbox.rollBack();
+    this.letters.close();
   }
 
   /** Stops delivering, because the activation has ended. */

@@ -47,10 +47,10 @@ export class ActorStore implements StagingStore {
   readonly #id: string;
   /** The form of `stateKey` that is used within the record, without the process name. */
   readonly #recordKey: string;
-  readonly #entries: Map<string, Entry>;
-  readonly #onWrite: () => void;
+  #entries: Map<string, Entry>;
+  #onWrite: () => void;
   readonly #bytesMax: number;
-  readonly #space: RecordSpace | undefined;
+  #space: RecordSpace | undefined;
   /** It is kept, because a new string would have to be hashed again. */
   #taskKeysName: string | undefined;
   #hasUncommittedState = false;
@@ -76,6 +76,14 @@ export class ActorStore implements StagingStore {
     this.#onWrite = onWrite;
     this.#bytesMax = bytesMax;
     this.#space = space;
+  }
+
+  /** Passes this store to a record that has been loaded again. */
+  reset(entries: Map<string, Uint8Array>, onWrite: () => void, space: RecordSpace | undefined): this {
+    this.#entries = entries;
+    this.#onWrite = onWrite;
+    this.#space = space;
+    return this;
   }
 
   get encodedState(): Uint8Array | undefined {

@@ -7,7 +7,7 @@
 import type { Clock } from '../../../timing/clock.ts';
 import { Fifo } from '../../base/fifo.ts';
 import { areTimersFake } from '../../clock/realTimers.ts';
-import type { TimeSlicing } from '../../core/instance/transaction.ts';
+import type { TimeSlicing } from '../../core/instance/scope.ts';
 
 /** A turn can contain the end of one slice, the commit of its work and the whole of the next slice. */
 const defaultSliceMs = 15;

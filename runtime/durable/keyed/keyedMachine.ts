@@ -22,7 +22,7 @@ import { describeExit, type ExitReason, isAbnormal } from '../../core/child/exit
 import { crashFields, MachineStartError, toExitReason } from '../../core/errors.ts';
 import { type DispatchResult, toCrashResult } from '../../core/instance/dispatch.ts';
 import { Instance } from '../../core/instance/instance.ts';
-import type { TimeSlicing } from '../../core/instance/transaction.ts';
+import type { TimeSlicing } from '../../core/instance/scope.ts';
 import { deepCopy } from '../../core/machine/deepCopy.ts';
 import type { MachineView, VisibleState } from '../../core/machine/view.ts';
 import type { FailedEvent } from '../../core/messaging/deadLetterQueue.ts';
@@ -152,6 +152,10 @@ export class KeyedMachine implements Runner, RunOwner, ChildHooks {
     return this.#options.token;
   }
 
+  get activation(): Activation<KeyedMachine> {
+    return this.#options.activation;
+  }
+
   get partition(): Partition {
     return this.#options.partition;
   }
@@ -174,6 +178,7 @@ export class KeyedMachine implements Runner, RunOwner, ChildHooks {
   get isIdle(): boolean {
     return (
       this.#recovery === undefined &&
+      this.activation.executions?.isEmpty !== false &&
       (this.#instance === undefined || this.isQueued || (this.#instance.canPassivate() && !this.stored.hasTasks))
     );
   }
@@ -185,6 +190,11 @@ export class KeyedMachine implements Runner, RunOwner, ChildHooks {
 
   get tasks(): DrainableTasks | undefined {
     return this.#instance?.tasks;
+  }
+
+  /** Tells the outbox which effect is sending. */
+  get effect(): string | undefined {
+    return this.#instance?.effect;
   }
 
   passivateSoon(): void {
@@ -307,6 +317,7 @@ export class KeyedMachine implements Runner, RunOwner, ChildHooks {
 
   #discardTentativeRun(): void {
     this.#instance?.kill();
+    this.activation.executions?.close();
     this.#isTentative = false;
     this.record.discardActor();
     this.stored = this.#createStoredMachine();
@@ -402,6 +413,7 @@ export class KeyedMachine implements Runner, RunOwner, ChildHooks {
   delete({ erases }: { readonly erases: boolean }): void {
     const { jobEventsOnDeletion } = this.stored;
     this.kill();
+    this.activation.executions?.close();
     this.record = this.record.createSuccessor(erases);
     this.stored = this.#createStoredMachine();
     this.record.outbox.addJobEvents(jobEventsOnDeletion);
@@ -479,7 +491,7 @@ export class KeyedMachine implements Runner, RunOwner, ChildHooks {
     const decodeInput = () => decodeValue(deepCopy(input));
     const definition = input === undefined ? host.definition : { ...host.definition, input: decodeInput };
     return new Instance(definition, id, world, this, {
-      router: record.outbox.createRouter(() => this.#instance?.effect),
+      router: record.outbox.createRouter(() => this.activation.runner?.effect),
       transaction: this,
       deployedAtMs: record.store.has(record.stateKey) ? host.deployedAtMsOf(partition) : undefined,
     });
@@ -578,7 +590,8 @@ export class KeyedMachine implements Runner, RunOwner, ChildHooks {
     const type = reason.type === 'error' ? reason.at?.event : undefined;
     this.record.recordFailure(this.#currentDispatch?.event ?? { type: type ?? '' }, describeExit(reason));
     if (this.record.history !== undefined) partition.clock.soon(() => activation.flush());
-    scheduleStart(delayMs);
+    // The work that has failed has a backoff of its own.
+    scheduleStart(activation.executions?.needsImmediateRestart ? 0 : delayMs);
   }
 
   // ── KeyedTransaction ──────────────────────────────────────────────────────

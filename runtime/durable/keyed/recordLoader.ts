@@ -5,7 +5,7 @@
  */
 import type { Partition, StoredRecord } from '../../../storage/actorStorage.ts';
 import { Fifo } from '../../base/fifo.ts';
-import type { TimeSlicing } from '../../core/instance/transaction.ts';
+import type { TimeSlicing } from '../../core/instance/scope.ts';
 
 /** The limit scales with the partition's share of the keys, which is measured in hash slots. */
 const readsPerHashSlot = 32;

@@ -227,7 +227,11 @@ export class SingletonActor implements MachineOwner {
       ...limits,
       id,
       incarnation,
-      context: { world, reach: record.outbox.createRouter(() => runner.effect), ...(completion && { completion }) },
+      context: {
+        world,
+        reach: record.outbox.createRouter(() => this.#runner.effect),
+        ...(completion && { completion }),
+      },
       hooks: runner,
       transaction: runner,
     });

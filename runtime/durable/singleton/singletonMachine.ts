@@ -15,7 +15,8 @@ import { type ExitReason, isAbnormal } from '../../core/child/exitReason.ts';
 import { StartDeclinedError, toExitReason, UnitStateError } from '../../core/errors.ts';
 import type { DispatchResult } from '../../core/instance/dispatch.ts';
 import { Instance } from '../../core/instance/instance.ts';
-import type { SingletonTransaction, TimeSlicing } from '../../core/instance/transaction.ts';
+import type { TimeSlicing } from '../../core/instance/scope.ts';
+import type { SingletonTransaction } from '../../core/instance/transaction.ts';
 import type { Envelope, EventFailure } from '../../core/messaging/envelope.ts';
 import { finishedKey } from '../../core/state/finished.ts';
 import { IsolatedChild } from '../../isolation/isolatedUnit.ts';
@@ -87,7 +88,11 @@ export class SingletonMachine implements Runner, SingletonTransaction, ChildHook
   }
 
   get tasks(): DrainableTasks | undefined {
-    return this.isAlive ? this.#runnableMachine?.tasks : undefined;
+    return this.isAlive ? this.#runnableMachine?.tasks : this.activation.executions;
+  }
+
+  get activation(): Activation<SingletonMachine> {
+    return this.#owner.activation;
   }
 
   get calls(): OutgoingCalls {
@@ -320,8 +325,9 @@ export class SingletonMachine implements Runner, SingletonTransaction, ChildHook
     if (hasDied) this.#recovery?.cancel();
     this.#enterPhase('down');
     const delayMs = this.#owner.onMachineExited(reason, isFailedStart ? 'start' : 'work');
-    // An event that has failed is not repeated, so it needs no backoff.
-    if (delayMs !== undefined) this.#prepareAfter(this.currentDispatch === undefined ? delayMs : 0);
+    // An event that has failed is not repeated, so it needs no backoff. Other work has a backoff of its own.
+    const restartsAtOnce = this.currentDispatch !== undefined || this.activation.executions?.needsImmediateRestart;
+    if (delayMs !== undefined) this.#prepareAfter(restartsAtOnce ? 0 : delayMs);
   }
 }
 

@@ -107,7 +107,7 @@ describe.each(deployments)('an unlisted task of a $kind actor on $storage', ({ k
     expect(runs).toBe(1);
     process.send('crash');
     await clock.advance(takeoverMs);
-    expect([runs, await process.state()]).toEqual([1, 'unsure']);
+    expect([runs, await process.state()]).toEqual([1, kind === 'durable' ? 'unsure' : 'paying']);
   });
 });
 
