@@ -202,6 +202,7 @@ export class SharedSingleton implements ChildHandle {
       observer: this.#monitor,
       onAcquired: () => void this.#runWhileLeaseHeld(),
       onLost: () => this.#onLeaseLost(),
+      onDoubt: (isInDoubt) => this.#onLeaseDoubt(isInDoubt),
       onCommitted: (record) => this.#onCommitted(record),
     });
     this.#startHangWatch(store);
@@ -333,6 +334,18 @@ export class SharedSingleton implements ChildHandle {
       await advance(seq);
       this.#reportFailure(event, failed('stopped'), /* isStored */ true);
     }
+  }
+
+  /** As for a shard, running tasks continue while the ownership is in doubt, and nothing new starts. */
+  #onLeaseDoubt(isInDoubt: boolean): void {
+    if (isInDoubt) {
+      this.#actor?.activation.pause();
+      return;
+    }
+    this.#actor?.activation.resume();
+    // A claim and a start of the machine are both skipped while the lease has expired.
+    this.#actor?.start();
+    void this.#runWhileLeaseHeld();
   }
 
   #onLeaseLost(): void {

@@ -153,6 +153,14 @@ export class SingletonMachine implements Runner, SingletonTransaction, ChildHook
     return new UnitStateError(this.#owner.id, 'ended before it began this event');
   }
 
+  pause(): void {
+    if (this.machine instanceof Instance) this.machine.pause();
+  }
+
+  resume(): void {
+    if (this.machine instanceof Instance) this.machine.resume();
+  }
+
   /** A singleton's activation ends only after its machine has exited, so only its timers are left. */
   stop(): void {
     this.#restartTimer.cancel();

@@ -46,6 +46,11 @@ export interface LeaseOptions {
   readonly ballast?: Ballast;
   readonly onHeld?: (fence: number) => void;
   readonly onLost?: () => void;
+  /**
+   * With this callback, an expired term is *in doubt* for one more renewal interval, during which `fence` is undefined.
+   * A stored renewal proves that no other process has taken over, and continues the term.
+   */
+  readonly onDoubt?: (isInDoubt: boolean) => void;
 }
 
 const claimSchema = z.object({
@@ -82,6 +87,8 @@ const defaultRenewalMs = 500;
 /** A lease is valid for this many renewal intervals. Other processes wait one interval longer before they take over. */
 const leaseDurationIntervals = 4;
 const takeoverIntervals = 5;
+/** A doubt lasts for this many timers, so that another slow handler cannot use up the time for the renewal. */
+const doubtSteps = 5;
 /** After this many stored renewals, the holder checks whether heartbeats can replace them. */
 const writesPerStandbySearch = 8;
 /** How long successor keys are retained. After a day, no process can still be competing for the same term. */
@@ -208,7 +215,8 @@ export class Lease {
       if (waitMs === undefined) await this.#renew();
       reporter?.succeeded('lease');
     } catch (error) {
-      if (!isBrokerFailure(error, 'conflict')) reporter?.failed('lease', error);
+      // A request that a blocked event loop has timed out says nothing about the server.
+      if (!isBrokerFailure(error, 'conflict') && !this.#isInDoubt) reporter?.failed('lease', error);
       // The server may have lost the buckets, so let the next tick create them again.
       if (this.#term === undefined) this.#hasBuckets = false;
     }
@@ -218,9 +226,9 @@ export class Lease {
   /** Returns how long to wait before the next tick, or undefined if the lease must be renewed with a write. */
   async #renewQuietly(): Promise<number | undefined> {
     const { claim, revision = 0 } = this.#lastObservation ?? {};
-    if (claim?.standbys === undefined || claim.id !== this.id || !this.isInTerm(claim.fence)) return undefined;
+    if (claim?.standbys === undefined || claim.id !== this.id || this.fence !== claim.fence) return undefined;
     const sentMs = await this.#heartbeats?.confirm(revision, claim.standbys);
-    if (sentMs === undefined) return undefined;
+    if (sentMs === undefined || this.#isInDoubt) return undefined;
     this.#extend({ ...claim, sentMs });
     // Counting from a shared read brings the leases into step, so that none of them is shortened again.
     return Math.max(0, sentMs + this.#renewalMs - this.#options.clock.elapsed());
@@ -267,11 +275,27 @@ export class Lease {
 
   /**
    * Extends the term after a renewal. If the term expired first, it ends, because another process may hold the lease by
-   * now.
+   * now. Only a recent renewal resolves a doubt.
    */
   #extend(claim: Claim): void {
+    const { clock, onDoubt } = this.#options;
     if (this.fence === claim.fence) this.#startOrExtendTerm(claim);
-    else this.#endTerm();
+    else if (!this.#isInDoubt) this.#endTerm();
+    else if (clock.elapsed() < claim.sentMs + leaseDurationIntervals * this.#renewalMs) {
+      this.#startOrExtendTerm(claim);
+      onDoubt?.(false);
+    }
+  }
+
+  get #isInDoubt(): boolean {
+    return this.#options.onDoubt !== undefined && this.#term !== undefined && this.fence === undefined;
+  }
+
+  #onExpired(stepsLeft = doubtSteps): void {
+    const { onDoubt } = this.#options;
+    if (onDoubt === undefined || stepsLeft === 0) this.#endTerm();
+    else this.#termExpiry.start(this.#renewalMs / doubtSteps, () => this.#onExpired(stepsLeft - 1));
+    if (stepsLeft === doubtSteps) onDoubt?.(true);
   }
 
   /** Acquires the lease if it is free, and returns how long to wait before the next tick. */
@@ -363,7 +387,7 @@ export class Lease {
     const previous = this.#term;
     // The stored claim may be older than the last quiet renewal.
     const untilMs = Math.max(previous?.untilMs ?? 0, sentMs + leaseDurationIntervals * this.#renewalMs);
-    this.#termExpiry.start(Math.max(0, untilMs - clock.elapsed()), () => this.#endTerm());
+    this.#termExpiry.start(Math.max(0, untilMs - clock.elapsed()), () => this.#onExpired());
     this.#term = { fence, untilMs };
     if (previous === undefined) onHeld?.(fence);
   }

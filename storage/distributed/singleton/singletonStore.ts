@@ -61,6 +61,8 @@ export interface SingletonStoreOptions {
   readonly onAcquired: () => void;
   /** Called when this process must stop running the actor, because it has lost the lease or data is lost. */
   readonly onLost: () => void;
+  /** See `LeaseOptions.onDoubt`. */
+  readonly onDoubt?: (isInDoubt: boolean) => void;
   /** Called with each committed record, whichever process wrote it. */
   readonly onCommitted: (record: SingletonRecord) => void;
 }
@@ -166,6 +168,8 @@ export class SingletonStore {
       ballast: getBallast(options),
       onHeld: options.onAcquired,
       onLost: options.onLost,
+      // A data loss that was found during the doubt has not been reported yet.
+      onDoubt: (isInDoubt) => (!isInDoubt && this.#integrity.isLost ? options.onLost() : options.onDoubt?.(isInDoubt)),
     });
     this.#trimmer = new InboxTrimmer(this.#inbox, {
       clock,

@@ -24,6 +24,8 @@ test('a claim ends with its term, even if the same process gets the lease again'
   const { clock, broker, store, claim, settled } = await setUp();
   broker.link = 'down';
   await clock.runUntil(() => !store.isHeld, 3_000);
+  // A renewal could still continue the term for half a second.
+  await clock.advance(500);
   broker.link = 'majority';
   await clock.runUntil(() => store.isHeld, 5_000);
   expect(claim.isHeld).toBe(false);
