@@ -11,11 +11,17 @@ import type { TimeSlicing } from './scope.ts';
 
 export type Transaction = SingletonTransaction | KeyedTransaction;
 
+/** The part of a running singleton or keyed actor that outlives its instances. */
+interface ActivationServices extends ExecutionHolder {
+  /** If the result of this task's job may have killed a process, resolves once its crash mark is committed. */
+  beforeJobResult(path: string): Promise<void> | undefined;
+}
+
 interface DispatchBoundary extends Admission {
   /** Undefined in a thread or process, whose event loop the actor has to itself. */
   readonly turns?: TimeSlicing;
-  /** Outlives the instance. Undefined in a thread or process, which ends with its instance. */
-  readonly activation?: ExecutionHolder;
+  /** Undefined in a thread or process, which ends with its instance. */
+  readonly activation?: ActivationServices;
   /** The machine has handled an event, a delay or a task result. The events that it sent belong in the next commit. */
   acceptDispatch(): void;
   /** The last dispatch has failed, so the events that it sent must be dropped. The instance may or may not exit. */

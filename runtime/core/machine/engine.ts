@@ -18,6 +18,7 @@ import { board } from '../../watchdog/activityBoard.ts';
 import type { AnyDefinition } from '../definition/define.ts';
 import { hasEventType, isMachine } from '../definition/machineNames.ts';
 import type { Scope } from '../instance/scope.ts';
+import type { Transaction } from '../instance/transaction.ts';
 import { copyEvent, prepareReset } from '../messaging/copyEvent.ts';
 import { type Envelope, type EventFailure, internalEnvelope } from '../messaging/envelope.ts';
 import type { ActorRouter } from '../messaging/recipient.ts';
@@ -63,6 +64,7 @@ export interface EngineHost extends EffectHost, TaskHost {
   /** Whether an event that crashes the machine is stored as a dead letter. */
   readonly storesDeadLetters: boolean;
   readonly isDispatching: boolean;
+  readonly environment: { readonly transaction?: Transaction | undefined };
   observe(
     event: AnyEventObject,
     snapshot: MachineView,

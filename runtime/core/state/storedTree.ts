@@ -94,11 +94,11 @@ export const taskEventPrefix = 'invoke.';
  */
 export const withTasksMarkedFailed = (
   state: PersistedState,
-  predicate: (work: PersistedChild) => boolean,
+  predicate: (work: PersistedChild, path: string) => boolean,
   letter: string,
 ): PersistedState =>
-  mapDescendants(state, (child) => {
-    if (!isRunningTask(child) || !predicate(child)) return child;
+  mapDescendants(state, (child, path) => {
+    if (!isRunningTask(child) || !predicate(child, path)) return child;
     // A failed task is not restarted, so it needs no snapshot.
     const { snapshot, ...rest } = child;
     const { input } = (snapshot ?? {}) as { readonly input?: unknown };

@@ -21,6 +21,7 @@ import { randomId } from '../../../protocol/bytes.ts';
 import { errorText } from '../../../protocol/errors.ts';
 import type { CommitWaiter, Ownership } from '../../../storage/actorStorage.ts';
 import { type Deferred, deferred } from '../../../timing/promises.ts';
+import { delay } from '../../../timing/waiting.ts';
 import { runInEmptyContext } from '../../base/asyncContext.ts';
 import type { AnyDefinition } from '../../core/definition/define.ts';
 import { hasEventType } from '../../core/definition/machineNames.ts';
@@ -652,6 +653,31 @@ export class Activation<R extends Runner> {
     }
   }
 
+  /** See `ActivationServices`. */
+  beforeJobResult(path: string): Promise<void> | undefined {
+    const event = this.poisonGuard.suspectedJobWaits?.get(path);
+    if (event === undefined) return undefined;
+    this.poisonGuard.suspectedJobWaits?.delete(path);
+    const marked = deferred<void>();
+    const deliver = async (): Promise<DispatchResult> => {
+      marked.resolve();
+      // The result reaches the machine within a few microtasks.
+      await delay(this.#options.ownership.clock, 0);
+      return { outcome: handled };
+    };
+    const run = (runner: R) => {
+      const checkpoint = this.checkpoint(runner);
+      const commitMarks = () => this.commitCrashMarks(runner.record, checkpoint);
+      return this.poisonGuard.dispatch(runner.record, event, path, commitMarks, deliver);
+    };
+    // A rejection means that the activation has ended, which reports its own failure and stops the machine.
+    this.executeForActor(run).then(
+      () => marked.resolve(),
+      () => {},
+    );
+    return marked.promise;
+  }
+
   /** Adds an emitted event to the record. An event that cannot be stored is dropped, because nothing depends on it. */
   emit(record: ActorRecord, event: AnyEventObject): void {
     const { host, id } = this.#options;
@@ -730,15 +756,21 @@ export class Activation<R extends Runner> {
     if (!this.#end()) return;
     this.#isPassivated = true;
     this.runner?.stop();
-    this.executions?.close();
+    this.endExecutions();
     this.runner?.record.close();
   }
 
   /** Ends the activation at once and discards what is not committed, because another process may run the actor. */
   abort(error: unknown = this.#actorMovedError): void {
     if (this.#end() && this.runner !== undefined) this.#discard(this.runner);
-    this.executions?.close();
+    this.endExecutions();
     for (const { reject } of this.#operations.splice(0)) reject(error);
+  }
+
+  /** Aborts the running tasks, and drops the reference to the last instance, which may hold a deleted state. */
+  endExecutions(): void {
+    void this.executions?.close();
+    this.executions = undefined;
   }
 
   /** Marks the activation as ended. Returns false if it had already ended. */

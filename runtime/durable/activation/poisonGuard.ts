@@ -18,6 +18,8 @@ interface PoisonGuardOptions {
 }
 
 export class PoisonGuard {
+  /** The waits for jobs that were stored when a process died, as the events of their crash marks, by task path. */
+  suspectedJobWaits: Map<string, AnyEventObject> | undefined;
   readonly #options: PoisonGuardOptions;
   /**
    * Whether this activation has completed a batch. After a crash, every event counts as a possible poison message until

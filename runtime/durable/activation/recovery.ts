@@ -50,7 +50,12 @@ export const planRecovery = <R extends Runner>(options: RecoveryOptions<R>): Rec
   const { crashMarks } = runner.record;
   // A hang without an event id was caused by the machine's start, a timer or a task.
   let isHung = ownership.hungDispatch?.token === token && ownership.hungDispatch.eventId === '';
-  for (let work = stored.dueWork; work !== undefined; work = stored.dueWork) {
+  // A wait for a job is marked only while its result is handled (`Activation.beforeJobResult`).
+  const isDeadly = ({ event }: DueWork): boolean => crashMarks.crashHistoryOf(event).crashes >= recordedCrashesMax;
+  const findSuspect = (waits = stored.jobWaits): DueWork | undefined =>
+    waits.find(isDeadly) ?? stored.dueWork ?? (isHung && waits.length === 1 ? waits[0] : undefined);
+  activation.poisonGuard.suspectedJobWaits = new Map(stored.jobWaits.map(({ event }) => [event.path, event]));
+  for (let work = findSuspect(); work !== undefined; work = findSuspect()) {
     const { event, envelope = internalEnvelope(event) } = work;
     const { crashes, wasAlone } = crashMarks.crashHistoryOf(withoutLateness(event));
     if (!isHung && crashes < (wasAlone ? recordedCrashesMax : groupTrialCrashesMax))

@@ -2,7 +2,7 @@
  * Interprets the machine state in a keyed actor's record without running the machine: whether this version can read it,
  * when it is due, and which tasks were running. It also corrects the stored timers when the clock has jumped.
  */
-import type { AnyEventObject } from 'xstate';
+import type { AnyActorLogic, AnyEventObject } from 'xstate';
 import { decodeCborKeepingBigints, encodeCbor } from '../../../bus/codec.ts';
 import { CborItem } from '../../../storage/cborItem.ts';
 import { checksumBytes } from '../../../storage/entries.ts';
@@ -21,16 +21,18 @@ import {
 import { attachIdempotencyKeys, type TaskKeys, taskKeysSuffix } from '../../core/evolution/taskKeys.ts';
 import { findReleasedEvent } from '../../core/instance/deferredEvents.ts';
 import type { DelayedEvent, PersistedChild, PersistedState } from '../../core/machine/persistedState.ts';
-import type { JobEvent } from '../../core/machine/taskLogic.ts';
+import { findJobLogic, type JobEvent } from '../../core/machine/taskLogic.ts';
 import { type MachineView, storedStateToView } from '../../core/machine/view.ts';
 import { type Envelope, internalEnvelope } from '../../core/messaging/envelope.ts';
 import type { EventSchedules } from '../../core/schedules/declared.ts';
 import { findDueScheduledEvent, nextScheduledMs } from '../../core/schedules/pending.ts';
 import { listAbandonments } from '../../core/state/abandonedJobs.ts';
 import { type ActorPath, pathKey } from '../../core/state/actorRefs.ts';
+import { taskNamesOf } from '../../core/state/actorSources.ts';
 import { deferredEventsSuffix, type StagingStore } from '../../core/state/durable.ts';
 import { restoredDelayMs } from '../../core/state/restore.ts';
 import {
+  collectChildren,
   collectTimers,
   mapTimers,
   runningTasksOf,
@@ -333,9 +335,21 @@ export class StoredMachine {
 
   #findTasks(): DueWork | undefined {
     const event = this.taskEvent;
-    const skip = (): void =>
-      this.#changeState((state) => withTasksMarkedFailed(state, this.#isRestartable, event?.type ?? ''));
-    return event && { event, delayMs: 0, skip };
+    return event && this.#toTaskWork(event, this.#runsCodeAtStart);
+  }
+
+  #toTaskWork(event: AnyEventObject, includes: (task: PersistedChild, path: string) => boolean): DueWork {
+    const skip = (): void => this.#changeState((state) => withTasksMarkedFailed(state, includes, event.type));
+    return { event, envelope: internalEnvelope({ type: event.type }), delayMs: 0, skip };
+  }
+
+  /** The waits of `fromJob`. Only the transition for a job's result runs the application's code. */
+  get jobWaits(): readonly DueWork[] {
+    const { state } = this.#stateEntry;
+    if (state === undefined || (this.#record.finalState ?? this.#record.unreadableReason) !== undefined) return [];
+    return [...collectChildren(state)]
+      .filter(([, child]) => child.hasFailed !== true && this.#awaitsJob(child))
+      .map(([path, { source }]) => this.#toTaskWork({ type: taskEventPrefix + source, path }, (_, at) => at === path));
   }
 
   /**
@@ -344,7 +358,7 @@ export class StoredMachine {
    */
   get taskEvent(): AnyEventObject | undefined {
     if (this.store.get(attemptingProcessesKey) !== undefined) return undefined;
-    const names = this.#tasks.filter(this.#isRestartable).map(({ source }) => source);
+    const names = this.#tasks.filter(this.#runsCodeAtStart).map(({ source }) => source);
     return names.length === 0 ? undefined : { type: `${taskEventPrefix}${names.join('+')}` };
   }
 
@@ -385,9 +399,14 @@ export class StoredMachine {
     return idempotent === true || idempotent.includes(source);
   }
 
-  /** Whether a task runs again when the machine starts. Only restartable tasks are stored with a snapshot. */
-  readonly #isRestartable = (task: PersistedChild): boolean =>
-    task.hasFailed !== true && (task.snapshot !== undefined || this.#isIdempotent(task));
+  #awaitsJob({ source, resumption }: PersistedChild): boolean {
+    const isJobLogic = (logic: AnyActorLogic): boolean => findJobLogic(logic) !== undefined;
+    return resumption !== undefined && taskNamesOf(this.#definition.machine, isJobLogic).includes(source);
+  }
+
+  /** Only tasks that may run again are stored with a snapshot. */
+  readonly #runsCodeAtStart = (task: PersistedChild): boolean =>
+    task.hasFailed !== true && !this.#awaitsJob(task) && (task.snapshot !== undefined || this.#isIdempotent(task));
 }
 
 /** What runtime/jobs/jobRun.ts stores. */
