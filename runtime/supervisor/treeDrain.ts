@@ -39,13 +39,16 @@ export class TreeDrain {
   /** A nested supervisor does not wait for these a second time. */
   readonly #drainedUnits = new WeakSet<ChildHandle>();
   #deadlineMs = Number.POSITIVE_INFINITY;
+  /** How long the tasks of a child without a `shutdown` option may take, if that exceeds the default. */
+  #tasksMs = 0;
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
-  /** Ends all drains early enough for the system to stop gracefully within this time. */
+  /** Gives the drains as much time as lets the system stop gracefully within this time. */
   limitTo(withinMs: number): void {
+    this.#tasksMs = Math.max(this.#tasksMs, taskTimeoutMsOf(withinMs));
     this.#deadlineMs = Math.min(this.#deadlineMs, this.#clock.elapsed() + taskTimeoutMsOf(withinMs));
   }
 
@@ -55,11 +58,13 @@ export class TreeDrain {
     else void runInEmptyContext(() => this.#run(scope, onDrained));
   }
 
-  #listUnits({ listChildren }: DrainScope): readonly ChildHandle[] {
+  #listUnits({ listChildren }: DrainScope): readonly { readonly unit: ChildHandle; readonly tasksMs: number }[] {
     // Pools come first, so that the other children see their running jobs from the start.
     const children = listChildren().toSorted((a, b) => Number(isPool(b)) - Number(isPool(a)));
-    const units = children.flatMap(({ current }) => current?.unit ?? []);
-    return units.filter((unit) => !this.#drainedUnits.has(unit));
+    return children.flatMap(({ current, baseDefinition }) => {
+      const tasksMs = baseDefinition.options.shutdown === undefined ? this.#tasksMs : 0;
+      return current?.unit === undefined || this.#drainedUnits.has(current.unit) ? [] : { unit: current.unit, tasksMs };
+    });
   }
 
   async #run(scope: DrainScope, onDrained: () => void): Promise<void> {
@@ -73,12 +78,12 @@ export class TreeDrain {
     for (;;) {
       const deadlineMs = Math.min(this.#deadlineMs, stalledAtMs);
       const request = { deadlineMs, group: this.#group, ...(scope.blocks && { blocks: scope.blocks }) };
-      const work = this.#listUnits(scope).flatMap((unit) => unit.drain?.(request) ?? []);
+      const work = this.#listUnits(scope).flatMap(({ unit, tasksMs }) => unit.drain?.({ ...request, tasksMs }) ?? []);
       if (work.length === 0 || clock.elapsed() >= deadlineMs) break;
       await settlesWithin(clock, drainPollMs, Promise.race([Promise.all(work), stalled.promise]));
     }
     stopWatching();
-    for (const unit of this.#listUnits(scope)) this.#drainedUnits.add(unit);
+    for (const { unit } of this.#listUnits(scope)) this.#drainedUnits.add(unit);
     onDrained();
   }
 }

@@ -62,6 +62,8 @@ export class DrainGroup {
 export interface DrainRequest {
   /** When to stop waiting, on the monotonic clock. */
   readonly deadlineMs: number;
+  /** The time that the caller allows for each task, if the child has no `shutdown` option. */
+  readonly tasksMs?: number;
   readonly group?: DrainGroup;
   /** Whether the child with this id is down, and cannot start before this stop has ended. */
   readonly blocks?: (childId: string) => boolean;

@@ -65,7 +65,8 @@ export interface DrainLimits extends DrainRequest {
 
 interface Sighting {
   readonly atMs: number;
-  readonly deadlineMs: number;
+  /** The work's timeout counts from this time. */
+  readonly startMs: number;
   /** Whether the work began before the drain or while it was open. Other work must not keep another drain open. */
   readonly isRegular: boolean;
 }
@@ -94,7 +95,7 @@ export class Drain {
     this.#startedAtMs = options.clock.elapsed();
     this.#lastOpenMs = this.#startedAtMs;
     this.#nextPoll = new Timeout(options.clock);
-    this.#limits = { closeAtMs: never, deadlineMs: never, group: new DrainGroup(), blocks: () => false };
+    this.#limits = { closeAtMs: never, deadlineMs: never, tasksMs: 0, group: new DrainGroup(), blocks: () => false };
   }
 
   /** Applies these limits, except for times that are later than the current ones. */
@@ -111,11 +112,11 @@ export class Drain {
 
   /** See `Admission`. */
   get admissionMs(): number {
-    const { clock, tasksMs, isForJobs } = this.#options;
+    const { clock, isForJobs } = this.#options;
     const { group, deadlineMs } = this.#limits;
     const nowMs = clock.elapsed();
     if (this.#isSealed || isForJobs) return 0;
-    const isBehindSlowerChild = group.maxOf('rank') > this.#rank && nowMs + tasksMs <= deadlineMs;
+    const isBehindSlowerChild = group.maxOf('rank') > this.#rank && nowMs + this.#tasksMs <= deadlineMs;
     if (this.#busyActors?.length === 0 && !isBehindSlowerChild) return this.#urgentWithinMs(nowMs);
     this.#lastOpenMs = nowMs;
     this.#wasOpen = true;
@@ -128,13 +129,17 @@ export class Drain {
     return isExpedited ? Number.POSITIVE_INFINITY : admissionMs;
   }
 
+  get #tasksMs(): number {
+    return Math.max(this.#options.tasksMs, this.#limits.tasksMs);
+  }
+
   get #rank(): number {
-    return this.#options.isForJobs ? jobRank : Math.min(this.#options.tasksMs, Number.MAX_VALUE);
+    return this.#options.isForJobs ? jobRank : Math.min(this.#tasksMs, Number.MAX_VALUE);
   }
 
   /** How long after its last open moment the drain may last: once for the slow work, and once for what that admits. */
   get #horizonMs(): number {
-    return Math.min(2 * this.#options.tasksMs, horizonMaxMs);
+    return Math.min(2 * this.#tasksMs, horizonMaxMs);
   }
 
   get #admissionEndMs(): number {
@@ -207,7 +212,7 @@ export class Drain {
   #listAwaited(actor: DrainableActor, nowMs: number): readonly RunningWork[] {
     const { deadlineMs, blocks } = this.#limits;
     const work = (actor.tasks?.listRunning() ?? []).filter(
-      (running) => nowMs < Math.min(this.#sight(running, nowMs).deadlineMs, deadlineMs),
+      (running) => nowMs < Math.min(this.#sight(running, nowMs).startMs + this.#tasksMs, deadlineMs),
     );
     return work.length > 0 && work.length > (actor.calls?.countWaitingFor?.(blocks) ?? 0) ? work : [];
   }
@@ -218,7 +223,7 @@ export class Drain {
     const isRegular = this.#wasOpen;
     const hasFullTime = isRegular || nowMs + work.limitMs <= this.#admissionEndMs + drainPollMs;
     const startMs = hasFullTime ? nowMs : Math.min(nowMs, Math.max(this.#lastOpenMs, this.#lastStartMs));
-    const sighting = { atMs: nowMs, deadlineMs: startMs + this.#options.tasksMs, isRegular };
+    const sighting = { atMs: nowMs, startMs, isRegular };
     this.#sightings.set(work, sighting);
     return sighting;
   }

@@ -60,7 +60,8 @@ export class KeyedStop {
       this.#limits.group?.report(this, { slowestMs: 0, horizonMs: 0, rank });
       return this.#acceptedEvents;
     }
-    this.#requests.limit(this.#limits);
+    // A request may wait for a person, so only tasks get the caller's time.
+    this.#requests.limit({ ...this.#limits, tasksMs: 0 });
     const work = [...actors.drains.drainAll(this.#limits), this.#requests.whenIdle() ?? []].flat();
     // `finish` awaits the same handovers.
     if (!this.#isHandingOver) void placement.handOver?.({ adoptsOrphans: true });
