@@ -56,6 +56,7 @@ export const actorProblemOf = (actor: TreeNode, previousMailboxSize?: number): A
   if (previousMailboxSize !== undefined && mailbox >= growingMailboxMin && mailbox > 2 * previousMailboxSize)
     return { rank: 2, text: `cannot keep up: ${queuedText(mailbox)}, up from ${previousMailboxSize} a minute ago` };
   if (mailbox > backlogMin) return { rank: 2, text: `is behind: ${queuedText(mailbox)}` };
+  if (actor.postponedMove !== undefined) return { rank: 2, text: `has postponed the move of ${actor.postponedMove}` };
   const reportWindowMs = killedBy === undefined ? restartReportWindowMs : killReportWindowMs;
   const isRecent = restarts > 0 && uptimeMs < reportWindowMs && !intentionalExits.includes(lastExit?.type ?? 'normal');
   if (!isRecent || status !== 'running') return undefined;

@@ -118,6 +118,10 @@ const treeNodeFieldsSchema = z.object({
     .string()
     .optional()
     .describe('Present while the child refuses events because acknowledged data is missing (docs/disasters.md).'),
+  postponedMove: z
+    .string()
+    .optional()
+    .describe('Present while running work keeps shards from moving to another process (docs/scaling.md).'),
   killedBy: z.string().optional().describe('Who requested the kill, if the last exit was a deliberate kill.'),
   lastState: z
     .string()

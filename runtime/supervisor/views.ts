@@ -126,6 +126,7 @@ export const toTreeNode = (state: ChildState, child: Child, nowMs: number): Tree
     ...(lastExit?.type === 'killed' && child.killedBy !== undefined && { killedBy: child.killedBy }),
     ...(state.wanted && describeLoop(child.crashSeries, nowMs)),
     ...(view?.dataLoss !== undefined && { dataLoss: view.dataLoss }),
+    ...(view?.postponedMove !== undefined && { postponedMove: view.postponedMove }),
     ...(view?.stalledMs !== undefined && { stalledMs: view.stalledMs }),
     ...(definition.kind === 'program' && definition.definition.isPool && { isPool: true }),
     ...(handle === undefined && describePendingRestart(child, lastExit)),

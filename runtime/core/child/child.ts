@@ -42,6 +42,8 @@ export interface ChildView {
   readonly label?: string | undefined;
   /** Describes the missing data, while the child refuses events because of it. */
   readonly dataLoss?: string | undefined;
+  /** @internal Names the shards whose move to another process has been called off, with the reasons. */
+  readonly postponedMove?: string | undefined;
   /** @internal For a pool whose jobs are waiting for a worker: the time since an attempt last started or ended. */
   readonly stalledMs?: number | undefined;
 }

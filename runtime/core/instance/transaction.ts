@@ -28,6 +28,11 @@ interface DispatchBoundary extends Admission {
   discardDispatch(): void;
   /** Resolves once everything up to now is committed. @throws if this process no longer runs the actor */
   whenCommitted(): Promise<unknown>;
+  /**
+   * Called for a task that a drain cannot hold. If the actor is about to move, this discards the uncommitted dispatches
+   * and returns true. The next owner then gets their events again, and starts the task.
+   */
+  leaveToNextOwner?(): boolean;
   /** Whether another dead letter could be stored now. */
   hasSpaceForDeadLetter(): boolean;
 }

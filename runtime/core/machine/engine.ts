@@ -18,7 +18,6 @@ import { board } from '../../watchdog/activityBoard.ts';
 import type { AnyDefinition } from '../definition/define.ts';
 import { hasEventType, isMachine } from '../definition/machineNames.ts';
 import type { Scope } from '../instance/scope.ts';
-import type { Transaction } from '../instance/transaction.ts';
 import { copyEvent, prepareReset } from '../messaging/copyEvent.ts';
 import { type Envelope, type EventFailure, internalEnvelope } from '../messaging/envelope.ts';
 import type { ActorRouter } from '../messaging/recipient.ts';
@@ -64,7 +63,6 @@ export interface EngineHost extends EffectHost, TaskHost {
   /** Whether an event that crashes the machine is stored as a dead letter. */
   readonly storesDeadLetters: boolean;
   readonly isDispatching: boolean;
-  readonly environment: { readonly transaction?: Transaction | undefined };
   observe(
     event: AnyEventObject,
     snapshot: MachineView,
@@ -137,7 +135,13 @@ export class Engine {
   }
 
   #installInterceptor(): void {
-    this.#relay ??= interceptEvents(this.#actor, (...relayArgs) => this.#onInterceptedEvent(...relayArgs));
+    this.#relay ??= interceptEvents(this.#actor, (source, target, event) => {
+      const { executions, isDispatching } = this.host;
+      // A task may hold a ref of a crashed machine. After a pause, its event shares a dispatch with others that may fail.
+      const isAtRisk = hasStopped(this.#actor) || (this.#pausedEvents && target === this.#actor && !isDispatching);
+      if (executions !== undefined && source === undefined && isAtRisk) executions.forward(pathOf(target), event);
+      else this.#onInterceptedEvent(source, target, event);
+    });
   }
 
   /**
@@ -147,9 +151,7 @@ export class Engine {
    */
   #onInterceptedEvent(...relayArgs: Parameters<Relay>): void {
     const [source, target, event] = relayArgs;
-    const isFromSurvivor = source === undefined && hasStopped(this.#actor);
-    if (isFromSurvivor && this.host.executions !== undefined) this.host.executions.forward(pathOf(target), event);
-    else if (this.#pausedEvents !== undefined) this.#pausedEvents.push(relayArgs);
+    if (this.#pausedEvents !== undefined) this.#pausedEvents.push(relayArgs);
     else if (!this.host.isDispatching) this.host.guard(() => this.#onInterceptedEvent(...relayArgs));
     else {
       const isTimer = source === target && isMachine(logicOf(target));
@@ -281,7 +283,11 @@ export class Engine {
   }
 
   sendToPath(path: ActorPath, event: AnyEventObject): void {
-    path.reduce<AnyActorRef | undefined>((actor, id) => actor?.getSnapshot().children?.[id], this.#actor)?.send(event);
+    const target = path.reduce<AnyActorRef | undefined>(
+      (actor, id) => actor?.getSnapshot().children?.[id],
+      this.#actor,
+    );
+    if (target !== undefined) this.#onInterceptedEvent(undefined, target, event);
   }
 
   /** Computes the root machine's next state, and tells the host about the event and whether it was handled. */

@@ -14,6 +14,7 @@ import type { DrainableTasks, RunningWork } from '../child/draining.ts';
 import type { AnyDefinition } from '../definition/define.ts';
 import { InterruptedError } from '../errors.ts';
 import type { Scope } from '../instance/scope.ts';
+import type { Transaction } from '../instance/transaction.ts';
 import { unnamedSource } from '../state/actorSources.ts';
 import type { CapturedDelay } from '../state/capturedState.ts';
 import type { IdempotencyKeys } from '../state/idempotencyKeys.ts';
@@ -35,6 +36,7 @@ export interface TaskHost {
   readonly scope: Scope;
   /** Undefined unless this is an inline keyed actor or singleton. */
   readonly executions: Executions | undefined;
+  readonly environment: { readonly transaction?: Transaction | undefined };
   readonly tracing: Tracing | undefined;
   /** Whether the state is saved after each dispatch. */
   readonly isSaved: boolean;
@@ -126,9 +128,11 @@ export class Tasks implements DrainableTasks {
         const { executions, scope } = this.#host;
         const snapshot = nextInput === undefined ? task.getSnapshot() : { ...task.getSnapshot(), input: nextInput() };
         // A wait for a durable job has no code to keep running, and simply starts again after a crash.
-        if (executions === undefined || awaitsDurableJob || awaitsJob(task)) return logic.start?.(snapshot, actorScope);
-        const releaseSlot = this.#host.findTaskSlots(task)?.takeOver(task, scope);
-        executions.add({ task, logic, releaseSlot, isCommitted: needsCommit }).run(snapshot, actorScope);
+        if (executions === undefined || awaitsDurableJob || awaitsJob(task)) logic.start?.(snapshot, actorScope);
+        else {
+          const releaseSlot = this.#host.findTaskSlots(task)?.takeOver(task, scope);
+          executions.add({ task, logic, releaseSlot, isCommitted: needsCommit }).run(snapshot, actorScope);
+        }
       };
       launch = { task, logic, startAttempt: bindToTrace(this.#host.tracing, startAttempt), needsCommit };
       const hasSurvivedCrash = findRecord(task)?.execution !== undefined;
@@ -257,7 +261,8 @@ export class Tasks implements DrainableTasks {
     const { task, logic } = launch;
     if (admissionMs === Number.POSITIVE_INFINITY || (areTimersSet && this.#isAdmitted(task))) return false;
     if (findJobLogic(logic) !== undefined || findRecord(task)?.savedJob !== undefined) return false;
-    if (sourceOfTask(task) === unnamedSource || !isStorable(task.getSnapshot().input)) return false;
+    if (sourceOfTask(task) === unnamedSource || !isStorable(task.getSnapshot().input))
+      return this.#host.environment.transaction?.leaveToNextOwner?.() === true;
     recordOf(task).phase = 'held';
     // The timers of its state are known only after this dispatch.
     if (admissionMs > 0 && !areTimersSet) this.#runAfter(0, launch);

@@ -55,6 +55,8 @@ export interface DrainOptions {
   readonly listActors: () => readonly DrainableActor[];
   /** Jobs are expected to wait for their turn, so only expedited ones start. */
   readonly isForJobs?: boolean;
+  /** Set for an optional move, which holds no task whose state would time out within this time. */
+  readonly getAdmissionMinMs?: () => number;
 }
 
 /** All times are on the monotonic clock. */
@@ -72,6 +74,8 @@ interface Sighting {
 }
 
 export class Drain {
+  /** Whether no further work may start, because the actors are about to be released. */
+  isSealed = false;
   readonly #options: DrainOptions;
   readonly #startedAtMs: number;
   readonly #nextPoll: Timeout;
@@ -86,7 +90,6 @@ export class Drain {
   #wasOpen = true;
   /** Work that starts later could not be held. It gets less time, so that a series of it cannot prolong the drain. */
   #lastStartMs = 0;
-  #isSealed = false;
   #idle: Deferred<void> | undefined;
 
   constructor(options: DrainOptions) {
@@ -115,7 +118,7 @@ export class Drain {
     const { clock, isForJobs } = this.#options;
     const { group, deadlineMs } = this.#limits;
     const nowMs = clock.elapsed();
-    if (this.#isSealed || isForJobs) return 0;
+    if (this.isSealed || isForJobs) return 0;
     const isBehindSlowerChild = group.maxOf('rank') > this.#rank && nowMs + this.#tasksMs <= deadlineMs;
     if (this.#busyActors?.length === 0 && !isBehindSlowerChild) return this.#urgentWithinMs(nowMs);
     this.#lastOpenMs = nowMs;
@@ -124,7 +127,7 @@ export class Drain {
   }
 
   admissionMsOf(token: string): number {
-    const isExpedited = !this.#isSealed && this.#options.clock.elapsed() < (this.#expeditedUntilMs.get(token) ?? 0);
+    const isExpedited = !this.isSealed && this.#options.clock.elapsed() < (this.#expeditedUntilMs.get(token) ?? 0);
     const { admissionMs } = this;
     return isExpedited ? Number.POSITIVE_INFINITY : admissionMs;
   }
@@ -148,20 +151,27 @@ export class Drain {
   }
 
   #urgentWithinMs(nowMs: number): number {
-    return Math.max(0, Math.min(this.#admissionEndMs - nowMs, this.#limits.group.maxOf('slowestMs') - equalLimitsMs));
+    const minMs = this.#options.getAdmissionMinMs?.() ?? 0;
+    return Math.max(
+      minMs,
+      Math.min(this.#admissionEndMs - nowMs, this.#limits.group.maxOf('slowestMs') - equalLimitsMs),
+    );
   }
 
   /** Lets an actor start work for a short time. Returns false if it is too late for that. */
   expedite(token: string, depth: number): boolean {
-    if (this.#isSealed || (depth >= timeoutExpediteDepth && this.#limits.group.maxOf('rank') === 0)) return false;
+    if (this.isSealed || (depth >= timeoutExpediteDepth && this.#limits.group.maxOf('rank') === 0)) return false;
     this.#lastStartMs = this.#options.clock.elapsed() + expeditedForMs;
     this.#expeditedUntilMs.set(token, this.#lastStartMs);
     return true;
   }
 
-  /** Allows no further work, because the actors are about to be released. */
   seal(): void {
-    this.#isSealed = true;
+    this.isSealed = true;
+  }
+
+  get isOptional(): boolean {
+    return this.#options.getAdmissionMinMs !== undefined;
   }
 
   // ── Waiting ───────────────────────────────────────────────────────────────

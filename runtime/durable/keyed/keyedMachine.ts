@@ -317,7 +317,7 @@ export class KeyedMachine implements Runner, RunOwner, ChildHooks {
 
   #discardTentativeRun(): void {
     this.#instance?.kill();
-    this.activation.executions?.close();
+    this.activation.endExecutions();
     this.#isTentative = false;
     this.record.discardActor();
     this.stored = this.#createStoredMachine();
@@ -413,7 +413,7 @@ export class KeyedMachine implements Runner, RunOwner, ChildHooks {
   delete({ erases }: { readonly erases: boolean }): void {
     const { jobEventsOnDeletion } = this.stored;
     this.kill();
-    this.activation.executions?.close();
+    this.activation.endExecutions();
     this.record = this.record.createSuccessor(erases);
     this.stored = this.#createStoredMachine();
     this.record.outbox.addJobEvents(jobEventsOnDeletion);
@@ -604,6 +604,12 @@ export class KeyedMachine implements Runner, RunOwner, ChildHooks {
     const { host, partition, token } = this.#options;
     const isStarting = this.#isTentative && this.#currentDispatch === undefined;
     return isStarting ? 0 : host.findDrain(partition)?.admissionMsOf(token);
+  }
+
+  leaveToNextOwner(): boolean {
+    const drain = this.#options.host.findDrain(this.partition);
+    if (drain?.isOptional && drain.isSealed) this.activation.abort();
+    return this.activation.hasEnded;
   }
 
   /** Adds the history steps and the outgoing events of a successful dispatch to the next commit. */

@@ -19,8 +19,8 @@ import { resultLifetimeMinMs } from './retention.ts';
 /** The options of `keyed`. */
 export interface KeyedOptions<M extends AnyStateMachine = AnyStateMachine> extends Pick<ChildOptions, 'backoff'> {
   /**
-   * The graceful shutdown timeout in milliseconds, or `kill` or `infinity`. When this process stops, or actors move to a
-   * new one, running tasks get 80% of this time to finish. The default is 5,000.
+   * The graceful shutdown timeout in milliseconds, or `kill` or `infinity`. When this process stops, running tasks
+   * get 80% of this time to finish. The default is the `withinMs` of `system.stop`, or else 5,000.
    */
   readonly shutdown?: Shutdown;
   /** An actor is passivated after this many milliseconds without an event. The default is 30,000. */
@@ -75,6 +75,7 @@ export interface KeyedOptions<M extends AnyStateMachine = AnyStateMachine> exten
 }
 
 const defaultIdleMs = 30_000;
+const moveDrainMinMs = 60_000;
 
 /**
  * Events time out after 20 seconds. This default kills a hung process early enough for a peer to take over and serve
@@ -100,8 +101,10 @@ export const toKeyedSettings = (definition: AnyDefinition, options: KeyedOptions
     hungAfterMs,
     /** How long before its timer an actor is loaded. A job's timer only moves it to the backlog, so it can be late. */
     preloadMs: runner === undefined ? preloadMs : 0,
-    /** How long a stop or a handover waits for running tasks. */
+    /** How long a stop waits for running tasks. */
     tasksMs,
+    /** How long an optional move holds new work. */
+    moveDrainMs: Math.max(moveDrainMinMs, typeof shutdown === 'number' ? shutdown : tasksMs),
     /** How long a stop waits for accepted events. If it is undefined, each event has its usual timeout. */
     drainMs: typeof shutdown === 'number' ? tasksMs : undefined,
   };

@@ -1,16 +1,18 @@
-/** Drains the partitions that are about to leave this process, one by one, or all together when it stops. */
-import type { Partition, Placement } from '../../../storage/actorStorage.ts';
+/** Drains the partitions that are about to leave this process: all together when it stops, or else in partitionMoves.ts. */
+import type { Move, Partition, Placement } from '../../../storage/actorStorage.ts';
 import { type Deferred, deferred } from '../../../timing/promises.ts';
 import { settlesWithin } from '../../../timing/waiting.ts';
 import { drainPollMs } from '../../core/child/draining.ts';
 import { Drain, type DrainLimits } from '../activation/drain.ts';
 import type { KeyedActor, KeyedHost } from './keyedActor.ts';
+import { PartitionMoves } from './partitionMoves.ts';
 
 type OwnedPartitions = ReadonlyMap<Partition, { readonly active: ReadonlyMap<string, KeyedActor> }>;
 
 export class PartitionDrains {
   /** Set once this process has joined the others. */
   placement: Placement | undefined;
+  readonly moves: PartitionMoves;
   readonly #host: KeyedHost;
   readonly #partitions: OwnedPartitions;
   /** A drain outlives the removal of its partition. */
@@ -23,6 +25,7 @@ export class PartitionDrains {
   constructor(host: KeyedHost, partitions: OwnedPartitions) {
     this.#host = host;
     this.#partitions = partitions;
+    this.moves = new PartitionMoves(host, this.#drains);
   }
 
   find(partition: Partition): Drain | undefined {
@@ -33,8 +36,11 @@ export class PartitionDrains {
     const { world, settings } = this.#host;
     const isForJobs = settings.runner !== undefined;
     const listActors = () => [...active.values()];
+    const existing = this.find(partition);
     const drain =
-      this.find(partition) ?? new Drain({ clock: world.clock, tasksMs: settings.tasksMs, listActors, isForJobs });
+      existing?.isOptional === false || existing?.isSealed
+        ? existing
+        : new Drain({ clock: world.clock, tasksMs: settings.tasksMs, listActors, isForJobs });
     this.#drains.set(partition, drain);
     if (this.#stopLimits !== undefined) drain.limit(this.#stopLimits);
     return drain;
@@ -53,9 +59,12 @@ export class PartitionDrains {
     this.#releaseAllowed = undefined;
   }
 
-  async finishTasks(partition: Partition): Promise<void> {
+  async finishTasks(partition: Partition, move: Move): Promise<boolean> {
     const active = this.#partitions.get(partition)?.active;
-    if (active === undefined) return;
+    if (active === undefined) return true;
+    const isWanted = (): boolean =>
+      this.#stopLimits === undefined && this.#partitions.has(partition) && move.isWanted();
+    if (this.#stopLimits === undefined) return this.moves.prepare({ ...move, partition, active, isWanted });
     const drain = this.#open(partition, active);
     await drain.whenIdle();
     await Promise.all([...active.values()].flatMap((actor) => actor.whenDispatched() ?? []));
@@ -65,6 +74,7 @@ export class PartitionDrains {
       await wait;
     }
     drain.seal();
+    return true;
   }
 
   /** Without a successor, the running work of other children could not reach the actors of a released partition. */

@@ -521,10 +521,15 @@ export class Shards implements Placement {
   /** Releases a shard once its running tasks have finished, and keeps peers from claiming it until then. */
   #drain(ownedShard: OwnedShard): Promise<void> {
     const { shard } = ownedShard;
+    const isWanted = (): boolean => this.#heartbeats.isRetiring || !this.#heartbeats.assignedShards().has(shard.number);
     const drain = async (): Promise<void> => {
       this.#heartbeats.setHeld(shard.number, true);
-      await this.#options.listener.finishTasks?.(shard);
-      if (this.#ownedShards.get(shard.number) === ownedShard) await this.#release(ownedShard);
+      const mayRelease = await this.#options.listener.finishTasks?.(shard, { name: String(shard.number), isWanted });
+      if (this.#ownedShards.get(shard.number) !== ownedShard) return;
+      if (mayRelease !== false) return this.#release(ownedShard);
+      if (isWanted()) return drain();
+      this.#heartbeats.setHeld(shard.number, false);
+      ownedShard.drained = undefined;
     };
     ownedShard.drained ??= drain();
     return ownedShard.drained;

@@ -114,9 +114,12 @@ export const durableActorEvents = {
     "<actor> did not restart its interrupted child '<child>', which is not listed in restore.idempotent, or whose logic or input was not stored. The actor stays in its current state, and a dead letter was recorded",
   ),
   task_interrupted: warn(
-    '<unit> had to stop or move before its task or job finished. Raise the shutdown option of its keyed(), singleton() or jobs()',
+    '<unit> had to stop before its task or job finished. Pass a longer withinMs to system.stop(), or raise the shutdown option of its keyed(), singleton() or jobs()',
     { fields: ['reason'] },
   ),
+  move_postponed: warn('<unit> keeps its shard <shard> for now, and will try again to move it to another process', {
+    fields: ['reason'],
+  }),
   held_task_timed_out: warn(
     'The state of <unit> timed out before its task <work> could start, because the actor was being stopped or moved. Give that state a longer timeout',
   ),

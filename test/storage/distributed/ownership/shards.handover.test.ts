@@ -57,7 +57,7 @@ test.each([-2_000, -100, 0, 400])(
 test('the shards that an owner holds for its running tasks stay held while it is blocked', async () => {
   const { clock, join } = setUp();
   const tasks: (() => void)[] = [];
-  const owner = await join({ finishTasks: () => new Promise((done) => tasks.push(done)) });
+  const owner = await join({ finishTasks: () => new Promise((resolve) => tasks.push(() => resolve(true))) });
   await clock.advance(1_000);
   const joiner = await join();
   await clock.advance(3_000);
