@@ -5501,6 +5501,9 @@ components:
               installedRank:
                 description: The rank for which `replace` has prepared the validator's directory, or 0 for any other directory.
                 type: integer
+              version:
+                description: The version of Isochron that the node runs.
+                type: string
               needsAdministrator:
                 description: Whether the fix is a due membership change.
                 type: boolean
@@ -5571,6 +5574,9 @@ components:
             - detail
         dataLoss:
           description: Present while the child refuses events because acknowledged data is missing (docs/disasters.md).
+          type: string
+        postponedMove:
+          description: Present while running work keeps shards from moving to another process (docs/scaling.md).
           type: string
         killedBy:
           description: Who requested the kill, if the last exit was a deliberate kill.
@@ -6427,6 +6433,10 @@ components:
             roundTripMs:
               type: integer
               description: The round-trip time of its clock calibrations, or 0 if it has none.
+            version:
+              description: Its version of Isochron.
+              type: string
+              maxLength: 64
           required:
             - followsLeader
             - isHealthy
@@ -6499,6 +6509,10 @@ components:
                   roundTripMs:
                     type: integer
                     description: The round-trip time of its clock calibrations, or 0 if it has none.
+                  version:
+                    description: Its version of Isochron.
+                    type: string
+                    maxLength: 64
                 required:
                   - followsLeader
                   - isHealthy
@@ -6524,6 +6538,9 @@ components:
               items:
                 type: string
               description: The health checks of their optional components.
+            version:
+              description: Their version of Isochron.
+              type: string
           required:
             - membership
             - components

@@ -375,6 +375,15 @@ paths:
                     required:
                       - failures
                       - copies
+                  versions:
+                    description: The nodes by their version of Isochron.
+                    type: object
+                    propertyNames:
+                      type: string
+                    additionalProperties:
+                      type: array
+                      items:
+                        type: string
                   optionalComponents:
                     description: The components that only some clusters have, such as `radios`.
                     type: array
