@@ -4,7 +4,7 @@
  * cache, as the kernel's own crash tests do, so only synced writes survive.
  */
 import { execFileSync, spawnSync } from 'node:child_process';
-import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { onTestFinished } from 'vitest';
@@ -60,6 +60,9 @@ export class FieldMachine extends Machine {
     // An fsync that overlaps the shutdown can succeed although its write is lost, so no process may see its result.
     this.freeze();
     this.unplug();
+    // Until the node's namespace has mounted its disk, this path is on the file system of the machine that runs the test.
+    if (statSync(this.#directory).dev === statSync(this.dir).dev)
+      throw new Error(`the disk of ${this.name} is not mounted yet, so its power cannot be cut`);
     execFileSync('perl', ['-e', shutdownScript, this.#directory]);
   }
 
