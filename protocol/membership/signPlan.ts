@@ -33,7 +33,8 @@ export const plannedSnapshot = (
   nowMs: number,
   tokenKey: TokenKey | undefined,
 ): SnapshotFields => {
-  const settings = parameters ? { ...current.settings, ...parameters } : current.settings;
+  const { ca, caKeys, certificates } = current.settings ?? {};
+  const settings = parameters ? { ...parameters, ca, caKeys, certificates } : current.settings;
   return nextSnapshot(current, nowMs, {
     ...fields,
     ...(secrets && tokenKey && tokenKeyFields(current, secrets, tokenKey)),
