@@ -65,7 +65,7 @@ it('after a validator gets new keys, `replace` continues the same chain', async 
     expect((await call('replace', 'validator-1', '--revoke', '--wait', '--yes')).stderr).toContain(
       'The ledger continues',
     );
-    expect((await call('status')).stdout).not.toContain('ledger recover');
+    expect((await call('status')).stdout).not.toMatch(/ledger recover|membership apply/);
     expect(await recover()).toMatchObject({ recovered: false });
     expect(await until('the first block', firstHash)).toBe(hash);
   } finally {

@@ -193,6 +193,23 @@ test('a validator that missed a membership which has since expired votes again a
   await expectGrowth(cluster);
 });
 
+test.each([
+  [2, ['membership', 'apply']],
+  [1, ['ledger', 'recover']],
+])('after one of %i validators has got new keys, the health check advises %j', async (validators, command) => {
+  const cluster = await start(validators);
+  cluster.crash(first);
+  new SimulatedOperator(cluster).replaceKeys(first);
+  cluster.start(first);
+  await cluster.clock.advance(10_000);
+  const world = cluster.world(first);
+  const bus = world.bus as BusCore;
+  const monitor = new LedgerMonitor({ world, system: cluster.system(first), askOwnNode: bus.askOwnNode.bind(bus) });
+  const { checks } = runMonitors([monitor], world.clock);
+  await cluster.clock.advance(15_000);
+  expect(checks()).toMatchObject([{ needsRecovery: true, fix: { command } }]);
+});
+
 test('a validator with a new disk catches up although its only peer has lost old blocks', async () => {
   const cluster = await start(2);
   revokeMany(cluster, 300);

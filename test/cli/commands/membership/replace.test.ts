@@ -90,6 +90,13 @@ describe('move', () => {
     expect((await memberOf('validator-1')).addresses).toContain('/dns4/v9.example.com/tcp/4222');
   });
 
+  it('signs nothing when it is repeated', async () => {
+    const move = () => run(moveServer, argumentsOf('move', { node: 'validator-1', address: 'v9.example.com' }));
+    await move();
+    expect(await move()).toContain('copy server.json');
+    expect((await loadCluster(dir)).snapshot.seq).toBe(2);
+  });
+
   it('explains that a device has no address, and rejects invalid addresses', async () => {
     await expect(run(moveServer, argumentsOf('move', { node: 'device-1', address: 'v9.example.com' }))).rejects.toThrow(
       'has no nats-server',
