@@ -82,6 +82,8 @@ export class Tasks implements DrainableTasks {
   readonly #heldLaunches = new Set<Launch>();
   /** The tasks that need a commit, and that no saved state lists as running yet. */
   readonly #unsavedLaunches: Launch[] = [];
+  /** The tasks that are waiting for their commit. A failing dispatch may already have stopped them in XState. */
+  readonly #committing = new Set<AnyActorRef>();
   /** The tasks for which it matters if their state ends first: those that are held, resent or awaiting a job. */
   readonly #watched = new Set<AnyActorRef>();
 
@@ -193,6 +195,7 @@ export class Tasks implements DrainableTasks {
   #run(launch: Launch): void {
     if (launch.needsCommit) {
       recordOf(launch.task).phase = 'committing';
+      this.#committing.add(launch.task);
       this.#host.idempotencyKeys?.forgetPrevious(launch.task);
       this.#unsavedLaunches.push(launch);
     } else this.#runCode(launch);
@@ -204,6 +207,7 @@ export class Tasks implements DrainableTasks {
     const launches = this.#unsavedLaunches.splice(0);
     const start = (launch: Launch): void =>
       this.#runStepAfter(undefined, () => {
+        this.#committing.delete(launch.task);
         if (isActive(launch)) this.#runCode(launch);
       });
     // A rejection means that the activation has ended, which reports its own failure and stops this machine.
@@ -218,10 +222,8 @@ export class Tasks implements DrainableTasks {
    * Returns whether there are any.
    */
   holdUncommitted(): boolean {
-    const records = runningActorsOf(this.#root).flatMap((task) => findRecord(task) ?? []);
-    const uncommitted = records.filter(({ phase }) => phase === 'committing');
-    for (const record of uncommitted) record.phase = 'held';
-    return uncommitted.length > 0;
+    for (const task of this.#committing) recordOf(task).phase = 'held';
+    return this.#committing.size > 0;
   }
 
   /** XState already considers the task started and cannot catch a synchronous error, so that becomes a rejection. */
