@@ -515,6 +515,10 @@ function unregister(this: TrackedSystem, actor: AnyActorRef): void {
   // if the transition then throws.
   if (hasStopped(actor)) this[trackingSymbol].running?.delete(actor);
   this[trackingSymbol]._unregister(actor);
+  // XState leaves the children of a child machine running when one of its actions throws.
+  const { status, children } = internalsOf(actor)._snapshot as Partial<AnyMachineSnapshot>;
+  if (status === 'error' && children !== undefined && actor._parent !== undefined)
+    for (const child of runningActorsOf(actor)) if (child._parent === actor) internalsOf(child)._stop();
 }
 
 /**

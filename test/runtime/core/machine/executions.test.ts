@@ -260,3 +260,51 @@ describe('beside a sibling', () => {
     expect([(await read()).value.a, starts.length]).toEqual(['done', 1]);
   });
 });
+
+describe.each(roles)('on %s, the machine of a %s', (kind, role) => {
+  const startMachine = (createOrder: () => Untyped, effects: (world: Untyped) => object, idempotent: string[] = []) =>
+    deploy(kind, role === 'keyed actor', () =>
+      defineActor({
+        name: 'order',
+        durable: { version: 1 },
+        restore: { idempotent },
+        machine: createOrder(),
+        effects,
+      } as Untyped),
+    );
+
+  test('starts a task that was still waiting for its commit when a sibling crashed the machine twice', async () => {
+    const runs: string[] = [];
+    const invoke = [{ src: 'notify' }, { src: 'charge', onDone: 'paid', onError: 'declined' }];
+    const states = { idle: { on: { go: 'paying' } }, paying: { invoke }, paid: {}, declined: {} };
+    const { clock, send, read } = await startMachine(
+      () => setup({ actors: { notify: task(), charge: task() } }).createMachine({ initial: 'idle', states } as Untyped),
+      ({ clock }) => ({
+        notify: async () => runs.push('notify') < 4 && fail(),
+        charge: () => runs.push('charge') && delay(clock, 10_000),
+      }),
+      ['notify'],
+    );
+    await send({ type: 'go' });
+    await clock.advance(15_000);
+    expect([(await read()).value, runs.filter((name) => name === 'charge').length]).toEqual(['paid', 1]);
+  });
+
+  test('aborts the task of a child machine that has thrown, each time', async () => {
+    const signals: AbortSignal[] = [];
+    const child = setup({ actors: { charge: task() } }).createMachine({
+      invoke: { src: 'charge' },
+      after: { 500: { actions: fail } },
+    });
+    const states = { idle: { on: { go: 'paying' } }, paying: { invoke: { src: 'child', onError: 'idle' } } };
+    const { clock, send } = await startMachine(
+      () => setup({ actors: { child } }).createMachine({ initial: 'idle', states } as Untyped),
+      () => ({ charge: (_input: unknown, signal: AbortSignal) => new Promise(() => signals.push(signal)) }),
+    );
+    for (const _ of [1, 2]) {
+      await send({ type: 'go' });
+      await clock.advance(1_000);
+    }
+    expect(signals.map(({ aborted }) => aborted)).toEqual([true, true]);
+  });
+});
