@@ -28,7 +28,7 @@ export const workDetails = (item: WorkItem, timeText: (atMs: number) => string):
 
 /** Says what the interruption of a task did to its actor. */
 export const interruptionText = ({ report, result }: Partial<Interruption> = {}): string => {
-  const restart = 'the actor did not handle the error and restarts, which also interrupts any other task';
+  const restart = 'the actor did not handle the error and restarts';
   if (result === 'retried') return `${restart}; the task is retried`;
   if (result === 'abandoned') return `${restart}; the task is now a dead letter`;
   const [from, to] = [report?.from ?? '', report?.to ?? ''].map((value) => stateText(value));
