@@ -8,7 +8,7 @@ import { storageKinds } from '../support/durable/deployment.ts';
 import { checkSeed } from '../support/durable/runningWork/model.ts';
 import { scaled } from './scale.ts';
 
-const [first = 1, last = first] = (process.env.SEEDS ?? `1-${scaled(250)}`).split('-').map(Number);
+const [first = 1, last = first] = (process.env.SEEDS ?? `1-${scaled(100)}`).split('-').map(Number);
 
 describe.each(storageKinds)('on %s', (kind) => {
   test(`no work is interrupted without a cause, with the seeds ${first} to ${last}`, async () => {

@@ -77,7 +77,8 @@ class Run {
       },
     });
     const children = [
-      keyed(order),
+      // The watchdog of a killed virtual process would never stop, and would keep the whole run in memory.
+      keyed(order, { hungAfterMs: Number.POSITIVE_INFINITY }),
       singleton(desk),
       jobs(job, { keepMs: 86_400_000, isolation: 'inline', workers: 8 }),
     ];
