@@ -11,14 +11,14 @@ export const addressCheckName = 'server address';
 const summariseStorage = (checks: readonly ValidatorCheck[]): StorageReport | undefined => {
   const placements = checks.flatMap(({ placement }) => placement ?? []);
   const [first] = placements;
-  const canMoveData = placements.some(({ working }) => working.length > 1);
+  const connected = placements.flatMap(({ working }) => (working.length > 1 ? working : []));
   return (
     first && {
       // A validator that is cut off sees too few copies, so one report of another copy is enough.
       soleHolders: first.soleHolders.filter((name) => placements.every((other) => other.soleHolders.includes(name))),
       working: placements.flatMap(({ working }) => working),
-      canMoveData,
-      isWorking: canMoveData || placements.some(({ isSettled }) => isSettled),
+      connected,
+      isWorking: connected.length > 0 || placements.some(({ isSettled }) => isSettled),
       isFromHost: checks.every(({ reporter }) => reporter === 'host'),
       missingVersion: placements.every(({ canRunAlone }) => canRunAlone) ? null : evacuationVersionMin,
     }

@@ -37,9 +37,9 @@ const findStreamLoss = (name: string, transition: Transition, observation: Obser
   if (isLocal && (isHosted || validatorNamesOf(next).includes(name))) return undefined;
   // The reports say what each validator holds alone, but not what several hold together.
   if (storage !== undefined && departing.length === 1) {
-    const isWorking = storage.working.includes(name);
-    if (!storage.soleHolders.includes(name) || (draining.includes(name) && isWorking && storage.canMoveData)) return;
-    const remedy = isWorking
+    const canHandOver = draining.includes(name) && storage.connected.includes(name);
+    if (canHandOver || !storage.soleHolders.includes(name)) return undefined;
+    const remedy = storage.working.includes(name)
       ? 'First start the other validators or add one with --server, and wait until isochron status shows the data on two machines'
       : `If its disk is readable, first start ${name}`;
     return onlyCopy(name, streamData, remedy);

@@ -27,8 +27,8 @@ export interface StorageReport {
   readonly soleHolders: readonly string[];
   /** The validators whose servers can take replicas. */
   readonly working: readonly string[];
-  /** Whether two servers are working together, so that one can take over from the other. */
-  readonly canMoveData: boolean;
+  /** The validators whose servers work together with another one, which can take over their data. */
+  readonly connected: readonly string[];
   /** Whether the storage is in service, which the servers of a restored backup never are. */
   readonly isWorking: boolean;
   /** Whether only `isochron up` has reported. */
