@@ -140,8 +140,10 @@ const holdersAfter = (cluster: Cluster, next: Snapshot, plan: ChangePlan): Membe
   const validators = validatorsOf(next.members);
   if (cluster.sharesServer) return cluster.holders.filter(({ peerId }) => peerId === validators[0]?.peerId);
   const hasReceiver = validators.some((member) => isConnected(cluster, member));
+  // A replaced disk hands over nothing, even if the route secret stays.
   const canHandOver = (holder: Member): boolean =>
-    !includesKey(cluster.current.members, holder) || (isConnected(cluster, holder) && hasReceiver);
+    !includesKey(cluster.current.members, holder) ||
+    (isConnected(cluster, holder) && hasReceiver && validators.every(({ name }) => name !== holder.name));
   return cluster.holders.filter(
     (holder) => includesKey(validators, holder) || (plan.secrets?.routeSecret !== 'new' && canHandOver(holder)),
   );
