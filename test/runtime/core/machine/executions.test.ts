@@ -161,6 +161,19 @@ test("a task's event survives if it shares a dispatch with a timer that throws, 
   expect((await read()).context).toMatchObject({ progress: [1], paid: [[1, 1]] });
 });
 
+test('a task survives if the record cannot be read at once after an oversized commit', async () => {
+  const { clock, process, refOf, send, read } = await startOrder('a broker', true);
+  await send({ type: 'charge', id: 1, ms: 48_000 });
+  // Until a checkpoint, the record would be read from memory.
+  await clock.advance(40_000);
+  process.clock.stall(4_000);
+  const oversized = refOf('a')
+    .send({ type: 'oversizedCommit' })
+    .catch(() => false);
+  await clock.advance(10_000);
+  expect([await oversized, (await read()).context.paid]).toEqual([false, [[1, 1]]]);
+});
+
 test('a surviving task keeps its concurrency slot, and frees it once', async () => {
   const { clock, attempts, send } = await startOrder('a local store', true, { concurrency: 1 });
   for (const [id, key] of ['a', 'b', 'c'].entries()) await send({ type: 'listed', id, ms: 2_000 }, key);
