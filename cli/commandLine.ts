@@ -32,7 +32,7 @@ import {
 } from './manifest/spec.ts';
 import type { ArgumentValue } from './manifest/values.ts';
 import { type ManifestEntry, manifest } from './manifest.ts';
-import { checkDeclaredModes } from './modes.ts';
+import { checkDeclaredModes, checkSingleDirectory } from './modes.ts';
 import { Output, type OutputSink } from './output.ts';
 import { commandsMeaning } from './synonyms.ts';
 import { isService } from './systemd/isService.ts';
@@ -309,6 +309,7 @@ const executeCommand = async (
     const { name } = spec;
     if (scopes[name].refusesServer && globals.nats !== undefined)
       throw new UsageError(`--nats does not apply to ${name}`);
+    checkSingleDirectory(context, name, args);
     const target =
       scopes[name].targets === 'none'
         ? undefined

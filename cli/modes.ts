@@ -1,4 +1,5 @@
 /** Refuses an option that the chosen mode of its command does not use, so that no option is dropped silently. */
+import { resolve } from 'node:path';
 import { UsageError } from '../cluster/errors.ts';
 import { type Arguments, isGiven, toCamelCase, type UntypedArguments } from './arguments.ts';
 import type { Context } from './context.ts';
@@ -124,4 +125,12 @@ export const checkDeclaredModes = <Name extends CommandName>(
   const typedArgs = args as Arguments<Name>;
   const modes: readonly DeclaredMode<Name>[] = declaredModes[name] ?? [];
   for (const mode of modes) if (mode.isActive(typedArgs, context)) checkMode(name, typedArgs, mode);
+};
+
+/** The operand of these commands means the same as `--dir`. @throws UsageError if the two name different directories */
+export const checkSingleDirectory = ({ cwd, globals }: Context, name: CommandName, args: UntypedArguments): void => {
+  const isRedeal = name === 'mat' && args.action === 'redeal';
+  const operand = isRedeal ? args.operand : ['up', 'down', 'doctor'].includes(name) && args.dir;
+  if (typeof operand === 'string' && globals.dir !== undefined && resolve(cwd, operand) !== resolve(cwd, globals.dir))
+    throw new UsageError(`${name} takes one directory, but got '${operand}' and --dir '${globals.dir}'`);
 };

@@ -15,6 +15,7 @@ import { synonymsByCommand } from '../../cli/synonyms.ts';
 import { parseDuration } from '../../cli/times.ts';
 import { UsageError } from '../../cluster/errors.ts';
 import { version } from '../../runtime/version.ts';
+import { temporaryDirectory } from '../support/temporary.ts';
 
 const parse = (...argv: string[]) => parseCommandLine(argv);
 const callOf = (...argv: string[]): ParsedCommand => {
@@ -163,6 +164,12 @@ describe('a subcommand', () => {
       if (required) await expectRefusal(words.slice(0, index), 'missing required argument');
       if (!mayBeEmpty) await expectRefusal(words.with(index, ''), 'expected at least one character');
     }
+  });
+
+  it.each(['up', 'down', 'doctor', 'mat redeal'])('%s refuses a directory that differs from --dir', async (path) => {
+    const environment = { env: {}, cwd: temporaryDirectory(), signal: new AbortController().signal };
+    const { code, stderr } = await runAndCaptureOutput([...path.split(' '), 'one', '--dir', 'two'], environment);
+    expect([code, stderr]).toEqual([2, expect.stringContaining("takes one directory, but got 'one' and --dir 'two'")]);
   });
 
   it('accepts several words for a list, and an empty label', () => {
