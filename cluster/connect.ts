@@ -169,7 +169,7 @@ export const serversToTry = ({ dir, nats, record }: FoundCluster): string | read
 
 /** Opens a NATS connection with the operator key from the cluster directory. */
 const connectWithOperatorKey = async (
-  { clock, random }: Caller,
+  { clock, onlyServer, random }: Caller,
   location: FoundCluster,
   validators: readonly string[],
 ) => {
@@ -187,7 +187,7 @@ const connectWithOperatorKey = async (
   const connectWith = async (file: string) => {
     const { seed } = readNkey(file);
     const bus = await connectNats({
-      servers: serversToTry(location),
+      servers: onlyServer ?? serversToTry(location),
       seed,
       ...tlsOption(dir, config.nats.tls),
       cluster: config.cluster,

@@ -47,6 +47,8 @@ export interface Caller {
   readonly globals: GlobalOptions;
   /** The cluster's root signing key, if it was reconstructed from the shares passed with `--deputy`. */
   readonly system?: Nkey | undefined;
+  /** The URL of the only server to connect to. By default, the cluster's other servers are fallbacks. */
+  readonly onlyServer?: string;
   /**
    * Registers a cleanup function, such as one that closes a connection. Cleanups run in reverse order, however the
    * command ends.

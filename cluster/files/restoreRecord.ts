@@ -29,9 +29,11 @@ export const recordUnconfirmedRestore = (dir: string, snapshot: Snapshot): void 
 
 /** Returns the backup's highest rank, unless the cluster has been rebuilt since. @throws FileError */
 export const readRestoredRank = (dir: string, { rebuild }: Snapshot): number | undefined => {
-  if (!existsSync(recordPath(dir))) return undefined;
+  if (!wasRestoreUnconfirmed(dir)) return undefined;
   const { generation, rankMax } = readValidatedJson(recordPath(dir), recordSchema);
   return (rebuild?.generation ?? 0) > generation ? undefined : rankMax;
 };
+
+export const wasRestoreUnconfirmed = (dir: string): boolean => existsSync(recordPath(dir));
 
 export const clearRestoreRecord = (dir: string): void => rmSync(recordPath(dir), { force: true });

@@ -127,7 +127,7 @@ const connectAsNode = async (
   for (const { name, role } of nodes.toSorted((a, b) => Number(a.role !== 'device') - Number(b.role !== 'device'))) {
     const seed = findNodeSeed(files, name, 'natsKey');
     if (seed === undefined) continue;
-    const login = { servers: serversToTry(location), seed, ...tlsOption(dir, natsConfig.tls) };
+    const login = { servers: caller.onlyServer ?? serversToTry(location), seed, ...tlsOption(dir, natsConfig.tls) };
     try {
       const bus = await connectNats({ ...login, cluster, node: name, role, clock, random, verbs });
       const close = (): Promise<void> => bus.drain();

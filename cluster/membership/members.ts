@@ -83,11 +83,14 @@ export const openMembership = async (caller: Caller): Promise<Membership> => {
 };
 
 /** Whether a validator replies with its membership. A connection proves nothing, because a retired server accepts it. */
-export const isConfirmedByNodes = async ({ connection, currentMembership, files }: Membership): Promise<boolean> => {
-  if (connection === undefined) return false;
+export const isConfirmedByNodes = async (membership: Membership): Promise<boolean> =>
+  (await countReplyingValidators(membership)) > 0;
+
+export const countReplyingValidators = async ({ connection, currentMembership, files }: Membership) => {
+  if (connection === undefined) return 0;
   const expectations = { systemKey: files.config.systemKey, clusterId: files.config.cluster };
   const validators = validatorNamesOf(currentMembership.snapshot);
-  return (await fetchValidatorMemberships(connection, validators, currentMembership, expectations)).length > 0;
+  return (await fetchValidatorMemberships(connection, validators, currentMembership, expectations)).length;
 };
 
 /** Updates the cluster directory if its membership is older than the nodes' membership. Returns whether it did. */

@@ -19,12 +19,8 @@ import { recordUnconfirmedRestore } from '../../../cluster/files/restoreRecord.t
 import { unsealNode } from '../../../cluster/files/unsealNode.ts';
 import { jsonText, readableFile, writeFileAtomic } from '../../../cluster/files/write.ts';
 import { commandFor } from '../../../cluster/findCluster.ts';
-import {
-  isConfirmedByNodes,
-  type Membership,
-  openMembership,
-  saveNewestMembership,
-} from '../../../cluster/membership/members.ts';
+import { isConfirmedByNodes, type Membership, saveNewestMembership } from '../../../cluster/membership/members.ts';
+import { openNewestMembership } from '../../../cluster/membership/newestMembership.ts';
 import { isNodeDir } from '../../../cluster/status/localNode.ts';
 import { readNodeConfig } from '../../../cluster/storeLogin.ts';
 import { type Snapshot, validatorNamesOf } from '../../../protocol/membership/types.ts';
@@ -233,7 +229,7 @@ const backupTimeText = ({ madeAt }: Pick<Backup, 'madeAt'>): string => `${madeAt
 const fetchCurrentMembership = async (context: Context, { dir }: ClusterFiles): Promise<Membership | undefined> => {
   const { globals } = context;
   try {
-    return await openMembership({ ...context, globals: { ...globals, dir } });
+    return await openNewestMembership({ ...context, globals: { ...globals, dir } });
   } catch (error) {
     if (error instanceof BusDeniedError) return undefined;
     throw error;

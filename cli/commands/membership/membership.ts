@@ -7,8 +7,10 @@ import type { OperatorConnection } from '../../../cluster/connect.ts';
 import { findOutdatedBackup } from '../../../cluster/files/backup.ts';
 import { clusterPaths, readClusterFiles, readClusterMembership } from '../../../cluster/files/clusterFiles.ts';
 import { nodePaths } from '../../../cluster/files/nodeFiles.ts';
+import { wasRestoreUnconfirmed } from '../../../cluster/files/restoreRecord.ts';
 import { commandFor, findCluster } from '../../../cluster/findCluster.ts';
 import { isConfirmedByNodes, openMembership, saveNewestMembership } from '../../../cluster/membership/members.ts';
+import { openNewestMembership } from '../../../cluster/membership/newestMembership.ts';
 import { findUndeliveredMembership } from '../../../cluster/membership/undelivered.ts';
 import { fixText } from '../../../cluster/status/health.ts';
 import { gatherPresence, type MemberPresence } from '../../../cluster/status/presence.ts';
@@ -73,7 +75,10 @@ const warnIfUndelivered = async (context: Context, connection: OperatorConnectio
 // ── Show ────────────────────────────────────────────────────────────────────
 
 const showMembership = async ({ output, ...caller }: Context): Promise<undefined> => {
-  const membership = await openMembership(caller);
+  // Only a restored directory waits for servers that may be down, because its membership is unconfirmed.
+  const membership = await (wasRestoreUnconfirmed(findCluster(caller).dir) ? openNewestMembership : openMembership)(
+    caller,
+  );
   const { currentMembership, connection } = membership;
   const { snapshot } = currentMembership;
   if (saveNewestMembership(membership))

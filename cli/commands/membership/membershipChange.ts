@@ -12,6 +12,7 @@ import { FileError, UsageError } from '../../../cluster/errors.ts';
 import { clusterPaths, readMembership } from '../../../cluster/files/clusterFiles.ts';
 import { commandFor } from '../../../cluster/findCluster.ts';
 import { type Membership, openMembership } from '../../../cluster/membership/members.ts';
+import { openNewestMembership } from '../../../cluster/membership/newestMembership.ts';
 import {
   findUndeliveredMembership,
   pushCommandWords,
@@ -130,7 +131,7 @@ const rotateCredentials = async (context: Context, args: Arguments<'membership'>
  * that were made with a stolen key.
  */
 const handOverCluster = async (context: Context, args: Arguments<'membership'>): Promise<ExitCode> => {
-  const membership = await openMembership(context);
+  const membership = await openNewestMembership(context);
   const { operand: file } = args;
   const earlier = file === undefined ? undefined : readMembership(resolve(context.cwd, file), membership.files.config);
   const nextMembership = await prepareChange(context, membership, { type: 'handOver', from: earlier?.snapshot });
