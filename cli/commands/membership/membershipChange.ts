@@ -137,6 +137,10 @@ const handOverCluster = async (context: Context, args: Arguments<'membership'>):
   const nextMembership = await prepareChange(context, membership, { type: 'handOver', from: earlier?.snapshot });
   const code = await confirmAndApplyMembership(context, membership, nextMembership);
   if (code === exitCodes.ok && membership.connection !== undefined) await warnAboutStaleHolderSignatures(context);
+  if (code === exitCodes.ok && earlier !== undefined)
+    context.output.message(
+      "Enrolled devices are not part of the membership, so all enrolments remain. Search the validators' logs for audit entries of keys.enrol, and undo any that are not yours with isochron enrol --remove",
+    );
   warnAboutExposedKeys(context, membership.files.dir);
   return code;
 };
