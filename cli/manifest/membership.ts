@@ -22,6 +22,7 @@ const membershipSubcommands = [
     summary: 'list the members',
     description: 'Lists the members with their roles and keys, and shows when the administrator authorisation expires.',
     json: '{cluster, seq, members, …}',
+    options: [deputyOption],
     examples: { 'isochron membership show': 'list the members of the running cluster' },
   },
   {

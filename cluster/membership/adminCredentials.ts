@@ -151,6 +151,6 @@ const connectAsNode = async (
   }
   if (operatorError instanceof IsochronError && !hasSystemKey(files) && existsSync(clusterPaths(dir).sealedKeys))
     operatorError.message +=
-      ". To log in with a validator's sealed key, put keys/system.nk back, or pass --deputy files";
+      ". To log in with a validator's sealed key, put keys/system.nk back, or pass --deputy files if the command accepts them";
   throw operatorError;
 };
