@@ -164,12 +164,16 @@ export const planChange = (current: Snapshot, intent: Intent, observation: Obser
 
   const { hasNewValues, parameters } = planParameters(current, intent, observation);
   const unrevokedKeys = findUnrevokedKeys(current, next, secrets);
+  const unrevokedMembers = [...current.members, ...members].filter((member) =>
+    loginKeysOf(member).some((key) => unrevokedKeys.includes(key)),
+  );
+  const unrevokedNames = [...new Set(unrevokedMembers.map(({ name }) => name))].join(', ');
   const warnings = [
     ...losses.map(({ risk }) => risk),
     ...(type === 'handOver' ? handOverWarnings(current, next, observation) : []),
     type === 'handOver' &&
       unrevokedKeys.length > 0 &&
-      `${unrevokedKeys.length} keys that are revoked or that leave will not be listed as revoked; repeat any revocation that must stay`,
+      `${unrevokedKeys.length} keys that are revoked or that leave will not be listed as revoked${unrevokedNames && `, including those of ${unrevokedNames}`}; repeat any revocation that must stay`,
     restore === 'allReplaced' &&
       !isRebuild &&
       'a device with a newer membership than the backup would undo this change; to prevent that, run isochron rebuild with keys/system.nk or --deputy files',

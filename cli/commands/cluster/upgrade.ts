@@ -115,7 +115,7 @@ const planUpgrade = async (context: Context, membership: Membership) => {
       ({ file }) => `Update ${file}, which is out of date. If its server is running, restart it afterwards.`,
     ),
     ...listKeptSecrets(files.dir).map((id) => `Delete the copy of all shares of backup ${id} from keys/dealings/.`),
-    ...(hasUnsealedKeys ? ["Save a copy of the validators' keys that only the system key can open."] : []),
+    ...(hasUnsealedKeys ? ["The upgrade saves a copy of the validators' keys that only the system key can open."] : []),
     ...parameters.lines,
   ];
   return { lines, outdated, parameters, serverFiles };
