@@ -140,7 +140,7 @@ describe('a standalone node', () => {
         node: 'device-1',
         checks: [
           { name: 'tree', ready: true },
-          { name: 'member', ready: true },
+          { name: 'member', ready: true, version: expect.any(String) },
           { name: 'disk', ready: true },
           { name: 'epoch', ready: false, reason: 'not synchronized' },
         ],
