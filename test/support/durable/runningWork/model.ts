@@ -163,7 +163,10 @@ class Run {
 
 /** Invariants 1 to 4, for one invocation that its actor has started. */
 const checkInvocation = (run: Run, id: number, { source, sentMs }: Invocation, context: Untyped): readonly string[] => {
-  const attempts = run.attempts.filter((attempt) => attempt.id === id);
+  // An event that activates an actor also restarts its idempotent task, and its oversized commit rolls that start back.
+  const isRolledBack = ({ isAborted, startMs, endMs = 0 }: Attempt): boolean =>
+    source === 'listed' && run.kills.size > 0 && isAborted === true && endMs - startMs < 20;
+  const attempts = run.attempts.filter((attempt) => attempt.id === id && !isRolledBack(attempt));
   const [first] = attempts;
   const wasHitByKill = ({ process, endMs = Number.POSITIVE_INFINITY }: Attempt): boolean =>
     endMs + commitMs > (run.kills.get(process) ?? Number.POSITIVE_INFINITY) ||
