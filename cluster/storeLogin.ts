@@ -25,7 +25,6 @@ import {
 import { type NodeConfigJson, nodeConfigSchema } from './files/configSchema.ts';
 import { nodePaths } from './files/nodeFiles.ts';
 import { readValidatedJson } from './files/read.ts';
-import { findNodeSeed } from './files/sealedKeys.ts';
 import { withOwnServerFirst } from './files/servers/addresses.ts';
 import { readCurrentServers } from './files/servers/currentServers.ts';
 import { configuredServerNames, hostStoreKey, readServerFile } from './files/servers/serverFile.ts';
@@ -87,6 +86,8 @@ export const clusterStoreLogin = async (
   const hostKey = clusterPaths(dir).key('host');
   const hostSeeds = existsSync(hostKey) ? [hostStoreKey(readNkey(hostKey).seed).seed] : [];
   const validators = validatorNamesOf(readClusterMembership(files).snapshot);
+  // Unsealing needs cryptographic code that would slow down the start of every `isochron status`.
+  const { findNodeSeed } = await import('./files/sealedKeys.ts');
   const validatorSeeds = validators.flatMap((name) => findNodeSeed(files, name, 'memberKey') ?? []);
   const mayKnowHost = record !== undefined || nats.servers === undefined;
   const seeds = mayKnowHost ? [...hostSeeds, ...validatorSeeds] : [...validatorSeeds, ...hostSeeds];

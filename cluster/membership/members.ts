@@ -33,7 +33,6 @@ import {
   isConflict,
   writeIfUnchanged,
 } from './conflicts.ts';
-import { prepareExposedKeys } from './exposedKeys.ts';
 import {
   type ClusterTime,
   fetchClusterTime,
@@ -46,6 +45,7 @@ import {
   pushToNode,
   type VerifiedMembership,
 } from './heldMembership.ts';
+import { prepareExposedKeys } from './prepareExposedKeys.ts';
 import { isUndelivered, withLateConfirmations } from './undelivered.ts';
 
 export interface Membership {
