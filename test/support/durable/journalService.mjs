@@ -12,14 +12,10 @@ const { action, createSystem, defineActor, defineSupervisor, keyed, singleton } 
   pathToFileURL(`${root}/dist/index.js`)
 );
 
-/** The previous release runs as the changelog advises: with `strict`, and with the values that are now the defaults. */
-const ifReleased = (options) => (process.env.SERVICE_IS_RELEASED === 'true' ? options : {});
-const keyedOptions = ifReleased({ project: () => ({ context: {} }), capacity: 1_000 });
-
 const defineJournal = (actorName) =>
   defineActor({
     name: actorName,
-    durable: { version: 1, ...ifReleased({ unreadable: 'refuse' }) },
+    durable: { version: 1 },
     machine: setup({}).createMachine({
       context: { ids: [] },
       on: { note: { actions: assign({ ids: ({ context, event }) => [...context.ids, event.id] }) } },
@@ -49,18 +45,10 @@ const order = defineActor({
   effects: (world) => ({ pass: (id) => report(world, id) }),
 });
 
-const shipments =
-  runsDirectory === undefined
-    ? undefined
-    : (await import('./shipments.mjs')).defineShipments(report, keyedOptions, ifReleased);
-const children = [
-  keyed(order, { idleMs: 500, ...keyedOptions }),
-  keyed(journal, keyedOptions),
-  singleton(audit),
-  ...(shipments?.children ?? []),
-];
+const shipments = runsDirectory === undefined ? undefined : (await import('./shipments.mjs')).defineShipments(report);
+const children = [keyed(order, { idleMs: 500 }), keyed(journal), singleton(audit), ...(shipments?.children ?? [])];
 const tree = defineSupervisor({ name: 'shop', strategy: 'one_for_one', children });
-const system = await createSystem({ tree, name, namespace: '', nats: { servers }, ...ifReleased({ strict: true }) });
+const system = await createSystem({ tree, name, namespace: '', nats: { servers } });
 
 const methods = {
   request: async (key, event) => (await system.actor(order, key).request(event, { id: event.id })).outcome,

@@ -30,15 +30,12 @@ const machine = setup({ actors: { pay: task(), dispatch: task() }, actions: { re
   },
 });
 
-/**
- * @param report sends an id to the journals
- * @param ifReleased returns its options only in the previous release
- */
-export const defineShipments = (report, keyedOptions, ifReleased) => {
+/** @param report sends an id to the journals */
+export const defineShipments = (report) => {
   const shipment = defineActor({
     name: 'shipment',
     durable: { version: 1 },
-    restore: { idempotent: ['pay', 'dispatch'], ...ifReleased({ backoff: { minMs: 1_000, maxMs: 60_000 } }) },
+    restore: { idempotent: ['pay', 'dispatch'] },
     machine,
     effects: (world, id) => ({
       pay: async (_, signal) => runRecorded({ kind: 'task', id, key: await world.idempotencyKey() }, signal),
@@ -46,11 +43,6 @@ export const defineShipments = (report, keyedOptions, ifReleased) => {
       report: (shippedId) => report(world, shippedId),
     }),
   });
-  const pool = jobs(dispatch, {
-    keepMs,
-    shutdown,
-    workers: 1,
-    ...ifReleased({ hungAfterMs: Number.POSITIVE_INFINITY }),
-  });
-  return { shipment, children: [keyed(shipment, { shutdown, ...keyedOptions }), pool] };
+  const pool = jobs(dispatch, { keepMs, shutdown, workers: 1 });
+  return { shipment, children: [keyed(shipment, { shutdown }), pool] };
 };
