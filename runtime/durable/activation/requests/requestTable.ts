@@ -7,9 +7,10 @@
  */
 import type { CompactOutcome } from '../../../core/messaging/envelope.ts';
 import { isStoredReason } from '../failedEvents.ts';
-import { expiredReply, idHashOf, repliesBytesMax, scopeTagOf } from '../outcomes.ts';
+import { expiredReply, idHashOf, scopeTagOf } from '../outcomes.ts';
 import { hasIdentifiedCaller } from '../requestScopes.ts';
 import { decodeInline, encodeInline, type InlineTable } from './inlineFormat.ts';
+import { requestLimits } from './limits.ts';
 import { PagedQueue, type PageReader, type PageSlotRing, type StoredQueue } from './pagedQueue.ts';
 import {
   bytesMatch,
@@ -26,8 +27,6 @@ import {
   tagOffset,
 } from './requestRow.ts';
 
-/** An actor remembers the outcomes of this many recent requests. */
-const requestsMax = 1_000;
 export const rowSlots: PageSlotRing = [0, 1, 2, 3];
 export const replySlots: PageSlotRing = [4, 5, 6, 7, 8];
 
@@ -160,15 +159,15 @@ export class RequestTable {
     scratchRow.writeUIntBE(fingerprint, fingerprintOffset, fingerprintBytes);
     scratchRow.writeUIntBE(reply?.length ?? 0, replyLengthOffset, replyLengthBytes);
     copyBytes(tag, 0, scratchRow, tagOffset, tagBytes);
-    if (this.#rows.length === requestsMax * rowBytes) this.#replyBytes -= this.#replyLength(0);
+    if (this.#rows.length === requestLimits.rows * rowBytes) this.#replyBytes -= this.#replyLength(0);
     this.#rowQueue.append(scratchRow);
-    this.#rowQueue.truncate(requestsMax * rowBytes);
+    this.#rowQueue.truncate(requestLimits.rows * rowBytes);
     this.#rows = this.#rowQueue.bytes;
     if (reply !== undefined) {
       this.#replyQueue.append(reply);
       this.#replyBytes += reply.length;
     }
-    this.#replyQueue.truncate(Math.min(this.#replyBytes, repliesBytesMax));
+    this.#replyQueue.truncate(Math.min(this.#replyBytes, requestLimits.replyBytes));
   }
 
   /** Whether a queue's tail, which is the part inside the record, has grown long enough to move to a page. */
