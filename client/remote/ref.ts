@@ -6,6 +6,7 @@ import { refuseUnknownOptions } from '../../protocol/optionNames.ts';
 import { markHandled } from '../../timing/promises.ts';
 import { EventRequest } from './eventRequest.ts';
 import { type Listener, Observers } from './observers.ts';
+import { toRequestBody } from './requestBody.ts';
 import { HttpError } from './responses.ts';
 import { sleep } from './retry.ts';
 import { readState } from './stateReads.ts';
@@ -56,7 +57,7 @@ export class RemoteActorRef {
     // Construct `Headers` here so that an invalid request ID throws at once. The same error from `fetch` would be
     // mistaken for a network error and retried.
     const headers = Object.fromEntries(new Headers({ 'content-type': 'application/json', 'idempotency-key': id }));
-    const body = JSON.stringify(payload);
+    const body = toRequestBody(payload);
     const abortController = new AbortController();
     const { signal } = abortController;
     const request = new EventRequest(() => this.#fetch(actorPath(this.#address), { method, headers, body, signal }));

@@ -24,12 +24,28 @@ type Json<T> = unknown extends T
           ? { [K in keyof T]: Json<T[K]> }
           : T;
 
-/** The stored state of a remote actor. Dates, bigints and bytes arrive as strings, and maps and sets as arrays. */
-export interface RemoteView<M extends AnyStateMachine = AnyStateMachine> extends Omit<View<M>, 'context' | 'output'> {
+/** Makes the fields optional at every depth. The items of a list stay defined. */
+type DeepPartial<T> = unknown extends T
+  ? T
+  : T extends readonly unknown[]
+    ? { [K in keyof T]: DeepPartial<T[K]> }
+    : { [K in keyof T]?: DeepPartial<T[K]> };
+
+/** A part of the view as it arrives. Unless `D` has the type of the server's `project`, any field may be hidden. */
+type Exposed<D, Part extends string, Stored> = D extends { readonly project: (...args: never) => infer Projected }
+  ? Json<Projected[Part & keyof Projected]>
+  : DeepPartial<Json<Stored>>;
+
+/**
+ * The stored state of a remote actor. Dates, bigints and bytes arrive as strings, and maps and sets as arrays. The fields
+ * of `context` and `output` are optional, unless `D` is a type such as `{ project: typeof project }`.
+ */
+export interface RemoteView<M extends AnyStateMachine = AnyStateMachine, D = unknown>
+  extends Omit<View<M>, 'context' | 'output'> {
   /** The part of the context that the server exposes, in its JSON form. */
-  readonly context: Json<View<M>['context']>;
+  readonly context: Exposed<D, 'context', View<M>['context']>;
   /** The machine's output in its JSON form, once the status is `done`. */
-  readonly output?: Json<View<M>['output']>;
+  readonly output?: Exposed<D, 'output', View<M>['output']>;
 }
 
 /**
@@ -38,7 +54,7 @@ export interface RemoteView<M extends AnyStateMachine = AnyStateMachine> extends
  */
 export type RemoteOutcome<D extends Definition = Definition, Type extends string = string> = {
   /** The actor's state, if the response contains it. */
-  readonly view?: RemoteView<D['machine']>;
+  readonly view?: RemoteView<D['machine'], D>;
 } & (
   | { readonly outcome: 'handled'; readonly reply: Json<ReplyOf<D, Type>>; readonly error?: undefined }
   | { readonly outcome: 'refused'; readonly reply?: undefined; readonly error?: Json<RefusalOf<D, Type>> }
@@ -89,6 +105,7 @@ export interface RemoteRef<D extends Definition = Definition> {
    * Sends an event and resolves with its outcome. Network errors are retried, and the event is handled at most once.
    * The events of one reference are sent one at a time, in order.
    * @throws HttpError if the request is certainly rejected, for example because the event is invalid or not allowed
+   * @throws TypeError if the event holds a value that JSON cannot carry, such as a `Set` or `NaN`
    */
   request<Event extends EventFromLogic<D['machine']>>(
     event: Event,
@@ -104,22 +121,22 @@ export interface RemoteRef<D extends Definition = Definition> {
    * the actor already exists, so the call is safe to repeat.
    * @throws HttpError if the request is certainly rejected
    */
-  create(input?: unknown): Promise<RemoteOutcome<Pick<D, 'machine'>>>;
+  create(input?: unknown): Promise<RemoteOutcome<Pick<D, 'machine' | ('project' & keyof D)>>>;
   /**
    * Reads the stored state once. Resolves with null if the key has none, and never creates the actor.
    * @throws HttpError; the error of `fetch` if the server is unreachable
    */
-  peek(): Promise<RemoteView<D['machine']> | null>;
+  peek(): Promise<RemoteView<D['machine'], D> | null>;
   /**
    * Reports the current state and then its changes, across reconnects. States may be skipped, but the newest one always
    * arrives. If the server rejects the subscription, the observer's `error` is called.
    */
   subscribe(
-    observer: Observer<RemoteView<D['machine']> | null> | ((view: RemoteView<D['machine']> | null) => void),
+    observer: Observer<RemoteView<D['machine'], D> | null> | ((view: RemoteView<D['machine'], D> | null) => void),
   ): Subscription;
   /**
    * Returns the subscribed state: undefined while it is loading or has no observers, and null if the key has none.
    * @throws HttpError while the subscription is rejected, so that React shows the nearest error boundary
    */
-  getSnapshot(): RemoteView<D['machine']> | null | undefined;
+  getSnapshot(): RemoteView<D['machine'], D> | null | undefined;
 }

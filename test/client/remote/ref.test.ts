@@ -1,7 +1,8 @@
 /** Tests the remote client against a real handler, over a network that can lose responses and connections. */
 import { expect, expectTypeOf, it, onTestFinished } from 'vitest';
+import { createMachine } from 'xstate';
 import { connect, type RemoteView } from '../../../client/remote/index.ts';
-import { createSystem, defineSupervisor, httpHandler, keyed } from '../../../index.ts';
+import { createSystem, defineActor, defineSupervisor, httpHandler, keyed } from '../../../index.ts';
 import { counter } from '../../support/durable/counter.ts';
 
 type Fault = (response: Response) => Response;
@@ -56,6 +57,39 @@ it('rejects a request that the server does not allow, and reports unknown if the
   });
   expect(() => app.actor('counter', '..')).toThrow(TypeError);
   expect(() => connect('localhost:8081/actors')).toThrow(TypeError);
+});
+
+it('sends nothing if JSON would lose a value of the event or the input', async () => {
+  const bodies: unknown[] = [];
+  const fetch = async (_url: string, { body }: RequestInit): Promise<Response> => {
+    bodies.push(JSON.parse(String(body)));
+    return Response.json({ outcome: 'handled' });
+  };
+  const ref = connect('/actors', { fetch }).actor('counter', 'a');
+  const collections = [new Set([1]), new Map([[1, 2]]), Uint8Array.of(1), Buffer.of(1), new ArrayBuffer(1)];
+  const others = [Number.NaN, Number.POSITIVE_INFINITY, 1n, new Date(Number.NaN), new Error('a'), /a/, () => {}];
+  for (const value of [...collections, ...others, [undefined]]) {
+    await expect(ref.send({ type: 'set', nested: [{ value }] })).rejects.toThrow('which JSON cannot carry');
+    await expect(ref.create(value)).rejects.toThrow(TypeError);
+  }
+  expect(bodies).toEqual([]);
+  await ref.send({ type: 'set', at: new Date(0), url: new URL('http://app/'), note: undefined, list: [null, 0, ''] });
+  await ref.create();
+  expect(bodies).toEqual([{ type: 'set', at: new Date(0).toJSON(), url: 'http://app/', list: [null, 0, ''] }, {}]);
+});
+
+it('types a field as present only if the type of `project` says so', () => {
+  const context = { total: 0, lines: [{ price: 0 }], placedAt: new Date(0) };
+  const order = defineActor({ name: 'order', machine: createMachine({ context }) });
+  const project = (view: { context: typeof context }) => ({ context: { placedAt: view.context.placedAt } });
+  const app = connect<{ plain: typeof order; projected: typeof order & { project: typeof project } }>('/actors');
+  expectTypeOf(app.actor('plain', 'a').getSnapshot()?.context).toEqualTypeOf<
+    { total?: number; lines?: { price?: number }[]; placedAt?: string } | undefined
+  >();
+  const projected = app.actor('projected', 'a');
+  expectTypeOf(projected.getSnapshot()?.context).toEqualTypeOf<{ placedAt: string } | undefined>();
+  type Created = NonNullable<Awaited<ReturnType<typeof projected.create>>['view']>;
+  expectTypeOf<Created['context']>().toEqualTypeOf<{ placedAt: string }>();
 });
 
 it('shares one stream among observers, and catches up after a reconnect', { tags: 'slow' }, async () => {
