@@ -2,8 +2,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { ownValue } from '../../../../protocol/ownValue.ts';
 import { looksLikeOperators } from '../../../../protocol/supervisor/withoutSchemas.ts';
-import { isPlainObject } from '../../../../protocol/valueTypes.ts';
-import { emitWarningOnce } from '../../../../protocol/warnings.ts';
+import { isDate, isPlainObject } from '../../../../protocol/valueTypes.ts';
 import { isStorable } from '../../../core/state/values.ts';
 import { DefinitionError } from '../../../options/definitionError.ts';
 import { type FieldColumn, typeOf } from './fieldColumn.ts';
@@ -60,7 +59,7 @@ const operators: Readonly<Record<string, (operand: unknown, types: Types) => Tes
 };
 const hint = `use ${Object.keys(operators).join(', ')}`;
 
-/** @throws DefinitionError for an unknown operator, or an operand of the wrong type */
+/** @throws DefinitionError for an unknown operator, or a value or an operand of the wrong type */
 export const rowTestOf = (actor: string, path: string, condition: unknown, column: FieldColumn) => {
   const { types } = column;
   const expected = toStoredType(condition, types);
@@ -69,8 +68,9 @@ export const rowTestOf = (actor: string, path: string, condition: unknown, colum
     !isPlainObject(condition) ||
     ((types.length === 0 || types.includes('Object')) && !looksLikeOperators(condition))
   ) {
-    const problem = Number.isNaN(expected) || !isStorable(expected) ? 'is not storable' : findMismatch(expected, types);
-    if (problem) emitWarningOnce('ISOCHRON_FILTER_NEVER_MATCHES', `The filter ${path} for '${actor}'`, `${problem}.`);
+    const isInvalid = Number.isNaN(isDate(expected) ? expected.getTime() : expected) || !isStorable(expected);
+    const problem = isInvalid ? 'is NaN, an invalid Date or not storable' : findMismatch(expected, types);
+    if (problem !== undefined) throw new DefinitionError(actor, path, problem);
     return isEqual;
   }
   const tests: Exclude<Test, string>[] = [];

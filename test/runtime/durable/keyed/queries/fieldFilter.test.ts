@@ -1,5 +1,5 @@
 /** `where` finds exactly the actors that meet its conditions, and refuses a condition that could never be met. */
-import { expect, onTestFinished, test, vi } from 'vitest';
+import { expect, test } from 'vitest';
 import { assign, createMachine } from 'xstate';
 import { defineActor, keyed } from '../../../../../index.ts';
 import { listKeysAfterScan } from '../../../../../protocol/supervisor/keyListing.ts';
@@ -94,11 +94,15 @@ test('a field that holds objects is found by equality, even if their keys are th
   await expect((await setUp([{ id: 'pro' }])).find({ startsWith: 'pro' })).rejects.toThrow('have the type Object');
 });
 
-test('an equality with a value of another type finds nothing, and causes a warning', async () => {
-  const warnings = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
-  onTestFinished(() => warnings.mockRestore());
-  expect(await (await setUp([1])).find('1')).toEqual([]);
-  expect(String(warnings.mock.calls[0]?.[0])).toContain("where.tag for 'item' has the type String");
+test('an equality with a value that no stored value could equal is an error', async () => {
+  const { find, findRemotely } = await setUp([1, day(1), null]);
+  for (const query of [find, findRemotely]) {
+    await expect(query('1')).rejects.toThrow('where.tag has the type String, but the stored values have the type');
+    await expect(query([1, 2])).rejects.toThrow('where.tag has the type Array');
+    await expect(query('2027-02-31')).rejects.toThrow('an invalid Date');
+  }
+  for (const value of [Number.NaN, () => 1]) await expect(find(value)).rejects.toThrow('not storable');
+  expect([await find(2), await find(null), await find({ in: ['1', 1] })]).toEqual([[], [null], [1]]);
 });
 
 test('a caller that sends JSON can name dates and bigints, and receives the errors', async () => {
