@@ -77,7 +77,9 @@ export class Deliveries {
 
   /** Sends an event to the root machine in a dispatch of its own. */
   #send(delivery: Delivery, activity?: AnyActorRef): EventOutcome {
-    const { envelope, event, isTracked } = delivery;
+    const { envelope, event } = delivery;
+    const isReplayed = envelope === this.deferred?.replaying;
+    const isTracked = isReplayed || delivery.isTracked;
     const host = this.#host;
     const { engine } = host;
     host.guard(() => {
@@ -87,9 +89,9 @@ export class Deliveries {
       }
       engine.send(event, envelope.source, activity);
       if (isTracked) delivery.end(engine.view(), host.isOpen);
-      // The first dead letter of a resent event was removed when the event was deferred.
-      if (delivery.effect === 'rejected' && envelope === this.deferred?.replaying && host.isOpen)
-        host.reportDeadLetter(envelope, { reason: 'failed', error: 'every guard rejected this resent event' });
+      // The sender of a deferred event has been told that it was accepted, and cannot learn of the rejection.
+      if (isReplayed && delivery.effect === 'rejected' && host.isOpen)
+        host.reportDeadLetter(envelope, { reason: 'failed', error: 'every guard rejected this deferred event' });
     });
     return delivery.outcome;
   }

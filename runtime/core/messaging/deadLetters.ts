@@ -19,7 +19,7 @@ import type { Metrics } from '../../world/world.ts';
  * the child accepts no messages.
  * - `invalid`: the message does not match the schema in `accepts`, or it was already acknowledged and then reached a
  * version of the machine that does not handle it.
- * - `failed`: a job with an `id` failed.
+ * - `failed`: a job with an `id` failed, or every guard rejected a deferred event.
  *
  * These reasons apply only to keyed actors and singletons:
  *

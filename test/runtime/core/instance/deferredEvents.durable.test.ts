@@ -3,7 +3,7 @@
 import { expect, test } from 'vitest';
 import { type AnyEventObject, assign, createMachine } from 'xstate';
 import { z } from 'zod';
-import { actor, type ChildDefinition, defineActor, singleton } from '../../../../index.ts';
+import { actor, type ChildDefinition, defineActor, keyed, singleton } from '../../../../index.ts';
 import { createDeployment, type StorageKind, storageKinds, takeoverMs } from '../../../support/durable/deployment.ts';
 import { wasHandled } from '../../../support/durable/sends.ts';
 
@@ -20,6 +20,7 @@ const printer = defineActor({
       ready: {
         on: {
           print: {
+            guard: ({ event }) => event.page !== 0,
             actions: assign(({ context, event }) => {
               if (event.page < 0) throw new Error('paper jam');
               return { pages: [...context.pages, event.page] };
@@ -57,6 +58,22 @@ test.each([
     expect(first.deadLetters().letters).toMatchObject([{ event: { page: '-1' }, reason: 'crashed' }]);
   },
 );
+
+test.each(storageKinds)('a deferred event that every guard rejects is a stored dead letter, on %s', async (kind) => {
+  for (const key of ['a', undefined]) {
+    const { start, settle, clock, server } = createDeployment(kind);
+    server.shardCount = 1;
+    const { system, stop } = await start([key === undefined ? singleton(printer) : keyed(printer)]);
+    const ref = system.actor(printer, key);
+    for (const page of ['1', '0', '2']) await settle(ref.send({ type: 'print', page }));
+    expect(await settle(ref.send({ type: 'resume' }))).toBe(true);
+    await clock.advance(100);
+    expect((await settle(ref.snapshot())).context.pages).toEqual([1, 2]);
+    const { letters } = await settle(system.deadLettersOf(printer).list());
+    expect(letters).toMatchObject([{ event: { page: '0' }, reason: 'failed' }]);
+    await stop();
+  }
+});
 
 test.each(storageKinds)(
   'an event that a singleton has no space to defer is a stored dead letter, on %s',
