@@ -46,6 +46,8 @@ export interface Batch {
   readonly origins?: readonly EventOrigin[] | undefined;
   /** Set for an event in a singleton's inbox that did not come from an outbox. */
   readonly isPlainSend?: boolean | undefined;
+  /** Set if the sender of such an event waits for its outcome, which releases up to 0.11 did not. */
+  readonly hasCaller?: boolean | undefined;
   /** Set for a resent dead letter. */
   readonly resent?: ResentEvent | undefined;
   /** Earlier outbox events that will never be resent, so the receiver can drop their deduplication entries. */

@@ -58,7 +58,8 @@ export const failureOf = (
   result: DispatchResult,
 ): Failure | undefined => {
   const { outcome } = result;
-  const { origins, resent, input } = batch;
+  const { resent, input } = batch;
+  const origins = batch.hasCaller === true ? undefined : batch.origins;
   if (isHandled(outcome)) return undefined;
   const isReceived = outcome.type === 'failed' && isStoredReason(outcome.reason);
   if (!isReceived && (origins === undefined || dropsLateEvents(definition.machine))) return undefined;
