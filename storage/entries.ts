@@ -87,7 +87,10 @@ export const encodeValidEntry = (
   const entry = encodePlain(value, checksumBytes, slabs);
   const bytes = entry.length - checksumBytes;
   if (bytes > bytesMax) {
-    throw invalidValueError(file, key, `${bytes} bytes exceed the ${bytesMax} a value may have`);
+    throw invalidValueError(file, key, `${bytes} bytes exceed the ${bytesMax} a value may have`, {
+      bytes,
+      limit: bytesMax,
+    });
   }
   return withChecksum(key, entry);
 };

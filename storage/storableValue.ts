@@ -27,8 +27,8 @@ const findUnstorable = (value: unknown, depth: number, total: { weight: number }
   return undefined;
 };
 
-export const invalidValueError = (file: string, key: string, problem: string): StoreError =>
-  new StoreError('STORE_INVALID', file, `${key}: ${problem}`, undefined, { problem });
+export const invalidValueError = (file: string, key: string, problem: string, details?: object): StoreError =>
+  new StoreError('STORE_INVALID', file, `${key}: ${problem}`, undefined, { problem, ...details });
 
 /** Returns `value`. @throws StoreError `STORE_INVALID` if a store cannot hold it */
 export const checkValue = <T>(file: string, key: string, value: T): T => {

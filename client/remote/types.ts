@@ -61,7 +61,8 @@ export type RemoteOutcome<D extends Definition = Definition, Type extends string
   | {
       readonly outcome: 'failed';
       readonly reply?: undefined;
-      readonly error?: undefined;
+      /** Set only if the event would have made the actor's state too large. */
+      readonly error?: { readonly code: 'STATE_TOO_LARGE'; readonly status: number; readonly message: string };
       readonly reason: DeadLetterReason;
     }
   | {

@@ -37,7 +37,9 @@ export const outcomeSchema = z.object({
   error: z
     .looseObject({ code: z.string(), message: z.string().optional(), status: z.int().optional() })
     .optional()
-    .describe('The business error, if the event was refused with one.'),
+    .describe(
+      'The business error, if the event was refused with one, or `STATE_TOO_LARGE` if it failed for that reason.',
+    ),
   reason: z.string().optional().describe('Why the event failed.'),
 });
 export type WireOutcome = z.infer<typeof outcomeSchema>;

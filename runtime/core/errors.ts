@@ -131,6 +131,16 @@ export class InterruptedError extends IsochronError {
   }
 }
 
+/** A durable actor's new state, with everything that is committed together with it, exceeds the size limit. */
+export class StateTooLargeError extends IsochronError {
+  /** @param size is missing if the state was too large to measure, or its size is no longer known */
+  constructor(name: string, size?: { readonly bytes: number; readonly limit: number }) {
+    const excess =
+      size === undefined ? 'the state is too large' : `its ${size.bytes} bytes exceed the limit of ${size.limit}`;
+    super('STATE_TOO_LARGE', 413, `'${name}' cannot be stored: ${excess}`, { details: { what: name, ...size } });
+  }
+}
+
 // ── Reporting errors ───────────────────────────────────────────────────────────
 
 export const errorCode = (error: unknown): string => (error instanceof IsochronError ? error.code : 'CRASH');

@@ -9,6 +9,7 @@ import { sha256 } from '../../protocol/crypto.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import { encodePlain } from '../../storage/cborWriter.ts';
 import { shortLivedSlabs } from '../../storage/slabs.ts';
+import { StateTooLargeError } from '../core/errors.ts';
 import { encodeWithSizeEstimate, OversizedError } from '../core/state/values.ts';
 import { DefinitionError } from '../options/definitionError.ts';
 import type { World } from '../world/world.ts';
@@ -203,9 +204,10 @@ export const recordLimitOf = ({ jetStream }: Pick<World, 'jetStream'>, defaultLi
 export const commitLimitOf = (world: Pick<World, 'jetStream'>): number =>
   recordLimitOf(world, recordBytesMax + tableGrowthBytesMax);
 
+/** One value, such as an event or a reply, exceeds its limit. A whole record gets a `StateTooLargeError`. */
 export class RecordTooLargeError extends IsochronError {
   /** @param bytes is undefined for a value that is too large to measure */
-  constructor(name: string, bytes: number | undefined, limit = recordBytesMax) {
+  constructor(name: string, bytes: number | undefined, limit: number) {
     const excess =
       bytes === undefined
         ? `it exceeds the limit of ${limit} bytes`
@@ -233,7 +235,7 @@ export const encodeWithSizeLimit = (value: unknown, name: string, bytesMax: numb
   return copy.value;
 };
 
-/** @throws RecordTooLargeError */
+/** @throws StateTooLargeError */
 export const encodeRecord = (
   record: KeyedRecord | RecordSnapshot,
   limit = recordBytesMax,
@@ -247,7 +249,7 @@ export const encodeRecord = (
   if (remnant !== undefined) stored.remnant = remnant;
   if (clock !== undefined) stored.clock = clock;
   const data = encodePlain(stored, 0, shortLivedSlabs);
-  if (data.length > limit) throw new RecordTooLargeError(key, data.length, limit);
+  if (data.length > limit) throw new StateTooLargeError(key, { bytes: data.length, limit });
   return data;
 };
 

@@ -15,11 +15,10 @@ export const jsonResponse = (status: number, body: unknown, headers: Readonly<Re
 export const streamResponse = (stream: EventStream): Response =>
   new Response(new ReadableStream(stream, { highWaterMark: 0 }), { headers: streamHeaders });
 
-/** Maps an event's outcome to a status. A refusal gets 409, unless its error has a 4xx status of its own. */
+/** Maps an event's outcome to a status. The 4xx status of its error takes precedence. */
 export const httpStatusOf = ({ outcome, error }: WireOutcome): number => {
-  if (outcome !== 'refused') return { handled: 200, failed: 500, unknown: 504 }[outcome];
   const status = error?.status ?? 0;
-  return status >= 400 && status < 500 ? status : 409;
+  return status >= 400 && status < 500 ? status : { handled: 200, refused: 409, failed: 500, unknown: 504 }[outcome];
 };
 
 /** Returns what a caller may see of an error. */

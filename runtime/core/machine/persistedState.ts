@@ -85,6 +85,8 @@ export interface TaskFailure {
   readonly letter: string;
   /** Whether the task itself failed, as opposed to the handling of its result. */
   readonly isIncomplete: boolean;
+  /** Set if the state became too large, which `onError` is then told. Releases up to 0.11 report an interruption. */
+  readonly isTooLarge?: true;
   /** The task's failed attempts and its last error. */
   readonly retry?: RetryState;
   readonly hasInput: boolean;

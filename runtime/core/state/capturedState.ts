@@ -5,7 +5,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { AnyActorRef, AnyMachineSnapshot, Snapshot } from 'xstate';
 import type { DelayedEvent, TaskResumption } from '../machine/persistedState.ts';
-import { type DelayedSend, isInvokedChild, isObservableSnapshot } from '../machine/xstatePrivate.ts';
+import { type DelayedSend, isObservableSnapshot } from '../machine/xstatePrivate.ts';
 import type { ActorPath } from './actorRefs.ts';
 import { sourceOfChild } from './actorSources.ts';
 import type { IdempotentTasks } from './restore.ts';
@@ -43,7 +43,7 @@ export interface CapturedDelay {
 
 export const isActive = ({ snapshot }: Pick<CapturedChild, 'snapshot'>): boolean => snapshot.status === 'active';
 
-/** Whether the `idempotent` option lists this child or an invoked machine that contains it. */
+/** Whether the `idempotent` option lists this child or a machine that contains it. */
 export const isIdempotent = (
   child: CapturedChild,
   captured: Pick<CapturedState, 'snapshot'>,
@@ -52,8 +52,7 @@ export const isIdempotent = (
   if (idempotent === true) return true;
   for (let ancestor: CapturedChild | undefined = child; ancestor !== undefined; ancestor = ancestor.parent) {
     const owner = (ancestor.parent ?? captured).snapshot as AnyMachineSnapshot;
-    const appliesToChild = ancestor === child || isInvokedChild(owner, ancestor.actor.id);
-    if (appliesToChild && idempotent.includes(sourceOfChild(owner.machine, ancestor.actor))) return true;
+    if (idempotent.includes(sourceOfChild(owner.machine, ancestor.actor))) return true;
   }
   return false;
 };

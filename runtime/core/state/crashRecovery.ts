@@ -6,6 +6,7 @@
 import type { AnyActorRef, AnyEventObject } from 'xstate';
 import { isMachine } from '../definition/machineNames.ts';
 import { placeholderKind } from '../definition/placeholder.ts';
+import { errorCode } from '../errors.ts';
 import { recordOf } from '../machine/taskRecord.ts';
 import { createErrorEvent, isPromiseResult, logicOf } from '../machine/xstatePrivate.ts';
 import { type Envelope, internalEnvelope } from '../messaging/envelope.ts';
@@ -85,7 +86,8 @@ export const planCrashRecovery = (
   const recovery = chooseRecovery(child, crash, mayRetry);
   const deadLetter = deadLetterOf(child, crash);
   if (recovery === 'report' || recovery === 'drop') {
-    state.markFailed(captured, child, recovery, { letter: deadLetter.event.type, retry: taskRetry });
+    const sizeField = errorCode(crash.error) === 'STATE_TOO_LARGE' && ({ isTooLarge: true } as const);
+    state.markFailed(captured, child, recovery, { letter: deadLetter.event.type, retry: taskRetry, ...sizeField });
     return { captured, deadLetter, abandoned: { work: sourceOfTask(actor), attempts: taskRetry.failures } };
   }
   const retry = recovery === 'retry' ? taskRetry : { ...nextRetry(lastRetry, nowMs), error };

@@ -18,7 +18,7 @@ import type { Store, StoreValue } from '../../../storage/store.ts';
 import { DefinitionError } from '../../options/definitionError.ts';
 import type { World } from '../../world/world.ts';
 import type { AnyDefinition } from '../definition/define.ts';
-import { errorCode } from '../errors.ts';
+import { errorCode, StateTooLargeError } from '../errors.ts';
 import { type Finding, findBlockingFinding } from '../evolution/findings.ts';
 import { matchForRestore, type StateEntry, type StateMatch } from '../evolution/matchStored.ts';
 import { currentIdempotencyKeys, findEndedTasks, type TaskKeys, taskKeysSuffix } from '../evolution/taskKeys.ts';
@@ -31,7 +31,7 @@ import { type DurableOptions, findInvalidStateField } from './restore.ts';
 import { isRecoverable, readSetAside, type SetAsideState, setAsideEntries } from './setAside.ts';
 import { machineSnapshotOf } from './storedTree.ts';
 import { copyStateReusingTimers, type Measure } from './timerCopies.ts';
-import { copyState, type StateCopy, UnstorableError, undefinedField } from './values.ts';
+import { copyState, OversizedError, type StateCopy, UnstorableError, undefinedField } from './values.ts';
 
 /** An actor's stored state is unusable, and its definition does not allow starting from scratch. */
 export class StateUnreadableError extends IsochronError {
@@ -266,7 +266,7 @@ export class DurableState {
     else log.info('state_recovered');
   }
 
-  /** @throws DefinitionError if part of the state cannot be stored, or the state is too large */
+  /** @throws DefinitionError if part of the state cannot be stored; StateTooLargeError */
   save(state: PersistedState): void {
     const { version } = this.#options;
     const retainedState = this.#withoutUnstoredFields(state);
@@ -379,7 +379,7 @@ export class DurableState {
       this.flushDeferred();
       return true;
     } catch (error) {
-      if (!(error instanceof DefinitionError) && errorCode(error) !== 'RECORD_TOO_LARGE') throw error;
+      if (!(error instanceof DefinitionError) && errorCode(error) !== 'STATE_TOO_LARGE') throw error;
       this.#stagedDeferredEvents = previousEvents;
       return false;
     }
@@ -429,8 +429,7 @@ export class DurableState {
       this.#stagedDeferredEvents = undefined;
       if (stagedEntries !== undefined) [this.#stagedEntries, this.#hasStagedKeys] = [undefined, false];
     } catch (error) {
-      if (error instanceof StoreError && error.code === 'STORE_INVALID')
-        throw this.#unstorableError(String(error.details.problem ?? error.message));
+      if (error instanceof StoreError && error.code === 'STORE_INVALID') throw this.#invalidEntryError(error);
       this.#reportStoreFailure(error);
       return;
     }
@@ -519,8 +518,15 @@ export class DurableState {
     try {
       return copy(state);
     } catch (error) {
+      if (error instanceof OversizedError) throw new StateTooLargeError(this.#definition.name);
       throw error instanceof UnstorableError ? this.#unstorableError(error.message) : error;
     }
+  }
+
+  #invalidEntryError({ details: { problem, bytes, limit }, message }: StoreError): IsochronError {
+    return typeof bytes === 'number' && typeof limit === 'number'
+      ? new StateTooLargeError(this.#definition.name, { bytes, limit })
+      : this.#unstorableError(String(problem ?? message));
   }
 
   #unstorableError(reason: string): DefinitionError {

@@ -139,7 +139,7 @@ export class MachineState {
     captured: CapturedState,
     { actor, parent, snapshot }: CapturedChild,
     recovery: 'report' | 'drop',
-    failure: Pick<TaskFailure, 'letter' | 'retry'>,
+    failure: Pick<TaskFailure, 'letter' | 'retry' | 'isTooLarge'>,
   ): void {
     const { input } = snapshot as { readonly input?: unknown };
     const record = recordOf(actor);

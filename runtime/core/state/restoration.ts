@@ -19,7 +19,7 @@ import type {
 import { errorText } from '../../../protocol/errors.ts';
 import type { AnyDefinition } from '../definition/define.ts';
 import { isMachine } from '../definition/machineNames.ts';
-import { InterruptedError } from '../errors.ts';
+import { InterruptedError, StateTooLargeError } from '../errors.ts';
 import { type InitialContext, initialContextOf } from '../evolution/initialContext.ts';
 import { isCompleteStateValue } from '../evolution/stateNames.ts';
 import { copyChanges } from '../machine/copyChanges.ts';
@@ -35,7 +35,6 @@ import {
   hasStateId,
   type Invocation,
   inertLogic,
-  isInvokedChild,
   logicOf,
   reserveIds,
   restoreEntryOrder,
@@ -265,14 +264,12 @@ export class Restoration {
     return taskNamesOf(logic).every((name) => idempotent === true || idempotent.includes(name));
   }
 
-  /** Whether `restore.idempotent` lists this child, or an ancestor that was invoked and not spawned. */
+  /** Whether `restore.idempotent` lists this child, or a machine that contains it. */
   #isIdempotent(child: RestoredChild): boolean {
     const { idempotent } = this.#stateToRestore;
     if (idempotent === true) return true;
-    for (let candidate: RestoredChild | undefined = child; candidate !== undefined; candidate = candidate.parent) {
-      const coversChild = candidate === child || isInvokedChild(snapshotOf(candidate.owner), candidate.stored.id);
-      if (coversChild && idempotent.includes(candidate.stored.source)) return true;
-    }
+    for (let candidate: RestoredChild | undefined = child; candidate !== undefined; candidate = candidate.parent)
+      if (idempotent.includes(candidate.stored.source)) return true;
     return false;
   }
 
@@ -292,7 +289,7 @@ export class Restoration {
     if (!this.#isStillActive(work)) return;
     host.step({ target: work.actor, step: 'interrupt' }, () => {
       for (let child: RestoredChild | undefined = work; child !== undefined; child = child.parent) {
-        const event = interruptedEventOf(child.stored);
+        const event = interruptedEventOf(child.stored, work.stored);
         if (!handlesErrorEvent(snapshotOf(child.owner), event)) continue;
         stopChildSilently(child.actor, { status: 'error', error: event.error });
         child.owner.send(event);
@@ -318,7 +315,7 @@ export class Restoration {
     if (!hasFailed && this.#isSafeToStart(child)) this.#reportInterruption(child, host);
     if (!this.#isStillActive(child)) return;
     const { input } = actor.getSnapshot();
-    const event = createErrorEvent(path.join('/'), interruptedEventOf(stored).error);
+    const event = createErrorEvent(path.join('/'), interruptedEventOf(stored, stored).error);
     stopChildSilently(actor, { status: 'error', error: event.error });
     // A task that failed before the restart already has a dead letter.
     if (hasFailed) return;
@@ -328,7 +325,9 @@ export class Restoration {
   }
 }
 
-const interruptedEventOf = ({ id, source }: PersistedChild) => createErrorEvent(id, new InterruptedError(id, source));
+/** @param task is the child itself, or the task inside it that has ended */
+const interruptedEventOf = ({ id, source }: PersistedChild, task: PersistedChild) =>
+  createErrorEvent(id, task.failure?.isTooLarge ? new StateTooLargeError(source) : new InterruptedError(id, source));
 
 /**
  * Returns the logic of a stored child and its initial snapshot, or undefined if it cannot start from what is stored.

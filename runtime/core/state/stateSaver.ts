@@ -78,7 +78,7 @@ export class StateSaver {
 
   /**
    * Saves a changed state after a dispatch, and returns the result of `findCancelledRetries`.
-   * @throws DefinitionError when the state cannot be stored
+   * @throws DefinitionError or StateTooLargeError when the state cannot be stored
    */
   dispatched(engine: Engine): readonly Envelope[] {
     const captured = engine.state.capture(this.#lastGoodState);
@@ -155,8 +155,8 @@ export class StateSaver {
   }
 
   /**
-   * Saves a state. If that fails, it retries without the snapshots of unstorable children, and then without any
-   * optional snapshot. The omitted children are invoked again after a restore.
+   * Saves a state. If that fails, it retries without the unstorable inputs of tasks and activities, and then without
+   * any of their inputs. A restore computes the omitted inputs again.
    * @param writes when to write to the store. `ifMutated` is for a state that can differ from the stored state only
    * because an action has changed a context in place.
    */
@@ -185,7 +185,7 @@ export class StateSaver {
         for (const child of omittedChildren) this.#reportOmitted(child, firstError);
         return;
       } catch (error) {
-        if (!(error instanceof DefinitionError) && errorCode(error) !== 'RECORD_TOO_LARGE') throw error;
+        if (!(error instanceof DefinitionError) && errorCode(error) !== 'STATE_TOO_LARGE') throw error;
         firstError ??= error;
         this.#unstorableError = error;
       }
@@ -200,7 +200,7 @@ export class StateSaver {
   }
 }
 
-/** The child snapshots that each attempt of `#save` includes: all, then the storable ones, then no optional one. */
+/** The inputs that each attempt of `#save` includes: all, then the storable ones, then none. */
 const snapshotFilterFallbacks: readonly PersistOptions['canStore'][] = [
   undefined,
   (snapshot: object, path: ActorPath) => isStorable(snapshot, nestingDepthPerChild * path.length),

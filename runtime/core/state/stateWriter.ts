@@ -2,7 +2,7 @@
  * Converts an in-memory snapshot of a running machine (`CapturedState`) to the stored form, `PersistedState`. It
  * serialises the timers and the tree of children, and replaces live actor refs with their paths.
  */
-import type { AnyActor, AnyActorRef, AnyEventObject, AnyMachineSnapshot } from 'xstate';
+import type { AnyActor, AnyActorLogic, AnyActorRef, AnyEventObject, AnyMachineSnapshot } from 'xstate';
 import { groupBy } from '../../../protocol/groupBy.ts';
 import type { Clock } from '../../../timing/clock.ts';
 import { hasEventlessTransitions, isMachine } from '../definition/machineNames.ts';
@@ -43,8 +43,8 @@ export interface PersistOptions {
   readonly except: readonly string[] | undefined;
   readonly idempotent: IdempotentTasks;
   /**
-   * Decides whether to store a child's snapshot. A child without a snapshot restarts from its `invoke`. Spawned
-   * machines have no `invoke`, and are always stored. By default, every snapshot is stored.
+   * Decides whether to store the snapshot of a task or an activity, which holds its input. Without it, the child restarts
+   * from its `invoke`. Machines and results cannot be computed again, so they are always stored.
    */
   readonly canStore?: ((snapshot: object, path: ActorPath) => boolean) | undefined;
 }
@@ -206,7 +206,7 @@ export class StateWriter {
     };
     if (source === unnamedSource) return identity;
     const logic = logicOf(actor);
-    const resumesFromSnapshot = isMachine(logic) || logic.start === undefined;
+    const resumesFromSnapshot = holdsState(logic);
     // The input of a task that will not run again is not needed, and may be large or secret.
     if (
       !resumesFromSnapshot &&
@@ -216,8 +216,7 @@ export class StateWriter {
     )
       return identity;
     const snapshot = this.#snapshotOf(child);
-    const isRequired = isMachine(logic) && !isInvokedChild(owner, id);
-    if (!isRequired && this.#options.canStore?.(snapshot, path) === false) return identity;
+    if (!resumesFromSnapshot && this.#options.canStore?.(snapshot, path) === false) return identity;
     if (!isMachine(logic)) return { ...identity, snapshot, ...(resumesFromSnapshot && { isPassive: true }) };
     const { running, finished } = this.#serializeChildren(child);
     const children = [...running, ...finished];
@@ -240,7 +239,8 @@ export class StateWriter {
     const { actor, path } = child;
     const identity = { id: actor.id, source: sourceOfChild(this.#parentSnapshotOf(child).machine, actor) };
     const snapshot = this.#referencedChildren.has(child) ? this.#snapshotOf(child) : undefined;
-    const isIncluded = snapshot !== undefined && this.#options.canStore?.(snapshot, path) !== false;
+    const isRequired = child.snapshot.status === 'done' || holdsState(logicOf(actor));
+    const isIncluded = snapshot !== undefined && (isRequired || this.#options.canStore?.(snapshot, path) !== false);
     return { ...identity, snapshot: isIncluded ? snapshot : { status: child.snapshot.status } };
   }
 
@@ -308,6 +308,9 @@ export const rootStateOf = (
   if (spent !== undefined) state.spent = spent;
   return hasEventlessTransitions(snapshot.machine) ? { ...state, ...entryOrderField(snapshot) } : state;
 };
+
+/** Whether a child's snapshot is its progress, as for a machine or a reducer, and not only the input of its code. */
+const holdsState = (logic: AnyActorLogic): boolean => isMachine(logic) || logic.start === undefined;
 
 const retryField = (retry: RetryState | undefined): { readonly retry?: RetryState } => (retry ? { retry } : {});
 

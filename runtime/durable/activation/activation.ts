@@ -25,7 +25,7 @@ import { delay } from '../../../timing/waiting.ts';
 import { runInEmptyContext } from '../../base/asyncContext.ts';
 import type { AnyDefinition } from '../../core/definition/define.ts';
 import { hasEventType } from '../../core/definition/machineNames.ts';
-import { crashFields, UnitStateError } from '../../core/errors.ts';
+import { crashFields, StateTooLargeError, UnitStateError } from '../../core/errors.ts';
 import type { DispatchResult } from '../../core/instance/dispatch.ts';
 import type { Executions } from '../../core/machine/executions.ts';
 import { exposeCaller } from '../../core/messaging/caller.ts';
@@ -42,7 +42,7 @@ import {
 import type { EventResult } from '../../core/messaging/keyedActors.ts';
 import type { ActorRouter } from '../../core/messaging/recipient.ts';
 import type { World } from '../../world/world.ts';
-import { type RecordSnapshot, RecordTooLargeError } from '../record.ts';
+import type { RecordSnapshot } from '../record.ts';
 import type { ActorRecord, PendingRecord, RecordOptions } from './actorRecord.ts';
 import { type Awaitable, andThen, forEachSequentially } from './awaitable.ts';
 import { envelopeOf, eventIdOf, type ReceivedBatch, toOwnLetter } from './batch.ts';
@@ -119,7 +119,7 @@ export interface ActivationOptions<R extends Runner> {
   readonly takesTurns?: boolean;
   /** Reads the record, and returns the runner for it. */
   readonly load: () => Awaitable<R>;
-  /** @throws RecordTooLargeError synchronously, before anything is written */
+  /** @throws StateTooLargeError synchronously, before anything is written */
   readonly write: (pending: PendingRecord<RecordSnapshot>, details: CommitDetails) => Awaitable<void>;
   /** Called when loading or committing has failed, and the activation has therefore ended. */
   readonly onFailure: (error: unknown) => void;
@@ -131,7 +131,7 @@ export interface ActivationOptions<R extends Runner> {
 
 export interface HandleOptions<R, T> {
   /** Computes the reply from the outcomes, before any later event can change the state. */
-  readonly reply: (outcomes: readonly EventOutcome[], runner: R | undefined, error?: RecordTooLargeError) => T;
+  readonly reply: (outcomes: readonly EventOutcome[], runner: R | undefined, error?: StateTooLargeError) => T;
   /** Returns the remote sender to which the server should also acknowledge the commit. */
   readonly waiter?: ((reply: T) => CommitWaiter) | undefined;
 }
@@ -254,7 +254,7 @@ export class Activation<R extends Runner> {
       const run = (runner: R) =>
         andThen(this.#handleBatch(runner, batch, failures), (outcomes) => reply(outcomes, runner));
       const fail = (error: unknown): void => {
-        if (!(error instanceof RecordTooLargeError) || batch.isDivisible === true) reject(error);
+        if (!(error instanceof StateTooLargeError) || batch.isDivisible === true) reject(error);
         else
           resolve(
             this.#failOversizedBatch(batch, failures, error).then((outcomes) => reply(outcomes, undefined, error)),
@@ -273,7 +273,7 @@ export class Activation<R extends Runner> {
   async #failOversizedBatch(
     batch: ReceivedBatch,
     dispatchFailures: readonly Failure[],
-    error: RecordTooLargeError,
+    error: StateTooLargeError,
   ): Promise<readonly EventOutcome[]> {
     const { host, id, token } = this.#options;
     const tooLarge = { outcome: failed('crashed'), error: error.message };
@@ -308,7 +308,7 @@ export class Activation<R extends Runner> {
   async #executeIfSpace(run: (runner: R) => void): Promise<void> {
     const runWithRequests = (runner: R) => andThen(runner.record.requests.load(), () => run(runner));
     await new Promise((resolve, reject) => {
-      const fail = (error: unknown) => (error instanceof RecordTooLargeError ? resolve(undefined) : reject(error));
+      const fail = (error: unknown) => (error instanceof StateTooLargeError ? resolve(undefined) : reject(error));
       this.#enqueue({ run: runWithRequests, resolve, reject: fail, source: 'caller' });
     });
   }
@@ -362,7 +362,7 @@ export class Activation<R extends Runner> {
       this.poisonGuard.releaseLock();
       // The queued operations did not cause the record to be too large, so give them the default error, which makes
       // their senders retry.
-      this.abort(error instanceof RecordTooLargeError ? undefined : error);
+      this.abort(error instanceof StateTooLargeError ? undefined : error);
       this.#options.onFailure(error);
     }
     if (this.hasEnded) return;
@@ -399,7 +399,7 @@ export class Activation<R extends Runner> {
    */
   #reloadIfTooLarge(round: readonly Operation<R>[], error: unknown): void {
     const [operation, secondOperation] = round;
-    if (!(error instanceof RecordTooLargeError) || operation === undefined || this.hasEnded) throw error;
+    if (!(error instanceof StateTooLargeError) || operation === undefined || this.hasEnded) throw error;
     if (secondOperation === undefined && operation.source !== 'caller' && operation.source !== 'outbox') throw error;
     this.executions?.rollBackCommit();
     this.runner?.kill();
@@ -434,7 +434,7 @@ export class Activation<R extends Runner> {
     } catch (error) {
       // If the record is too large, omit its history steps and write it again. The state takes priority over the
       // history.
-      if (!(error instanceof RecordTooLargeError) || record.history?.omitSteps() !== true) throw error;
+      if (!(error instanceof StateTooLargeError) || record.history?.omitSteps() !== true) throw error;
       return this.#options.write(Object.assign(pending, { record: record.snapshot() }), details);
     }
   }

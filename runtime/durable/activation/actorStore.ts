@@ -18,10 +18,10 @@ import {
 } from '../../../storage/entries.ts';
 import { StoreError } from '../../../storage/errors.ts';
 import type { StoreValue } from '../../../storage/store.ts';
+import { StateTooLargeError } from '../../core/errors.ts';
 import type { StateEntry } from '../../core/evolution/matchStored.ts';
 import { type TaskKeys, taskKeysSuffix } from '../../core/evolution/taskKeys.ts';
 import type { StagingStore } from '../../core/state/durable.ts';
-import { RecordTooLargeError } from '../record.ts';
 
 /** An encoded entry, or a value that has not been serialised yet with an upper bound of its size. */
 type Entry = Uint8Array | { readonly staged: StoreValue; readonly length: number };
@@ -190,14 +190,14 @@ export class ActorStore implements StagingStore {
    * Checks that the record can grow. This fails the event that is to blame, whereas a commit that is too large would
    * undo other events too.
    * @param replacedName the entry that the new bytes replace
-   * @throws RecordTooLargeError
+   * @throws StateTooLargeError
    */
   checkSpace(bytes: number, replacedName?: string): void {
     if (this.#space === undefined || bytes <= 0 || this.#excessBytes(bytes, replacedName) <= 0) return;
     for (const name of this.#entries.keys()) this.#encodeEntry(name);
     const { key, bytesMax } = this.#space;
     const excessBytes = this.#excessBytes(bytes, replacedName);
-    if (excessBytes > 0) throw new RecordTooLargeError(key, bytesMax + excessBytes, bytesMax);
+    if (excessBytes > 0) throw new StateTooLargeError(key, { bytes: bytesMax + excessBytes, limit: bytesMax });
   }
 
   /** Whether the record can certainly grow by this many bytes. */

@@ -59,7 +59,7 @@ export const parseExternalInput = async (
 
 /**
  * Converts a request's outcome for a remote caller. The error of a `failed` outcome is omitted, because it may reveal
- * server internals.
+ * server internals. A state that is too large is the exception, because only the caller can react to that.
  * @throws IsochronError if the failure is the caller's mistake, such as a reused id
  */
 export const toWireOutcome = (
@@ -74,7 +74,7 @@ export const toWireOutcome = (
     outcome,
     reply,
     reason,
-    error: outcome === 'refused' ? error : undefined,
+    error: outcome === 'refused' || error?.code === 'STATE_TOO_LARGE' ? error : undefined,
   }) as WireOutcome;
   return view === undefined ? wireOutcome : { ...wireOutcome, view };
 };

@@ -2,10 +2,11 @@
 import { AskTimeoutError, PayloadTooLargeError } from '../../../bus/errors.ts';
 import { isBrokerFailure } from '../../../storage/broker.ts';
 import type { Clock } from '../../../timing/clock.ts';
+import { StateTooLargeError } from '../../core/errors.ts';
 import type { StoredEvent } from '../../core/messaging/recipient.ts';
 import { RetryBudget } from '../activation/retryBudget.ts';
 import { RetryWindow } from '../activation/retryWindow.ts';
-import { RecordTooLargeError, UnreadableRecordError } from '../record.ts';
+import { UnreadableRecordError } from '../record.ts';
 import type { Attempts } from './forwarder.ts';
 
 /**
@@ -14,7 +15,7 @@ import type { Attempts } from './forwarder.ts';
 export type DeliveryFailure = 'away' | 'unreadable' | 'unsendable';
 
 export const isUnsendable = (error: unknown): boolean =>
-  error instanceof PayloadTooLargeError || error instanceof RecordTooLargeError || isBrokerFailure(error, 'rejected');
+  error instanceof PayloadTooLargeError || error instanceof StateTooLargeError || isBrokerFailure(error, 'rejected');
 
 export class BatchAttempts implements Attempts {
   /** The time spent queued for a busy but responsive process, which does not count towards the timeout. */

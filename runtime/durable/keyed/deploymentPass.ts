@@ -24,7 +24,7 @@ const passBackoff = { minMs: 1_000, maxMs: 60_000 };
 const concurrentUpdatesMax = 32;
 const progressIntervalMs = 10_000;
 /** Repeating the pass cannot fix these errors. */
-const permanentErrorCodes = ['STATE_UNREADABLE', 'RECORD_TOO_LARGE'];
+const permanentErrorCodes = ['STATE_UNREADABLE', 'STATE_TOO_LARGE'];
 
 export interface DeploymentPassOptions {
   /** The id of the supervised child. */

@@ -13,13 +13,13 @@ import { decodeCborKeepingBigints } from '../../../bus/codec.ts';
 import type { EventReport } from '../../../protocol/supervisor/verbs.ts';
 import type { CommitWaiter, Placement } from '../../../storage/actorStorage.ts';
 import { encodePlain } from '../../../storage/cborWriter.ts';
-import { MachineStartError } from '../../core/errors.ts';
+import { MachineStartError, StateTooLargeError } from '../../core/errors.ts';
 import type { EventOutcome } from '../../core/messaging/envelope.ts';
 import type { EventResult } from '../../core/messaging/keyedActors.ts';
 import type { Batch } from '../activation/batch.ts';
 import { type Fences, StaleFenceError } from '../activation/deduplication.ts';
 import { decodeOutcomes, type EncodedOutcomes, encodeOutcomes } from '../activation/outcomes.ts';
-import { RecordTooLargeError, recordBytesMax, UnreadableRecordError } from '../record.ts';
+import { recordBytesMax, UnreadableRecordError } from '../record.ts';
 import type { Attempts, Forwarder } from './forwarder.ts';
 
 /** The result of the operation `handle`. */
@@ -126,7 +126,7 @@ export const forwardRequest = async (
   const response = decodeCborKeepingBigints(await forwarder.forward(request.token, data, attempts)) as WireResponse;
   if ('waits' in response) throw new UnreadableRecordError(id, response.waits, { isTemporary: true });
   if ('startFailure' in response) throw new MachineStartError(id, response.startFailure);
-  if ('bytes' in response) throw new RecordTooLargeError(request.key, response.bytes);
+  if ('bytes' in response) throw new StateTooLargeError(request.key, { bytes: response.bytes, limit: recordBytesMax });
   if ('overtaken' in response) throw new StaleFenceError(response.overtaken);
   const { result, why, results, isReused, report, storedAs: pendingWriteId } = response;
   if (pendingWriteId !== undefined) await placement.committed(pendingWriteId);
@@ -208,7 +208,7 @@ const encodeWithinLimit = (response: WireResponse): Uint8Array => {
 const toErrorResponse = (receivedRequest: Request, error: unknown): WireResponse | undefined => {
   if (error instanceof UnreadableRecordError) return { waits: String(error.details.why) };
   if (error instanceof MachineStartError && receivedRequest.do === 'look') return { startFailure: error.why };
-  if (error instanceof RecordTooLargeError && receivedRequest.do === 'handle' && receivedRequest.isDivisible === true)
+  if (error instanceof StateTooLargeError && receivedRequest.do === 'handle' && receivedRequest.isDivisible === true)
     return { bytes: Number(error.details.bytes) };
   return error instanceof StaleFenceError ? { overtaken: error.fences } : undefined;
 };

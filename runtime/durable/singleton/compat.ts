@@ -6,10 +6,11 @@
 
 import type { SingletonRecord } from '../../../storage/distributed/singleton/singletonRecord.ts';
 import { decodeEntry, encodeEntry } from '../../../storage/entries.ts';
+import { StateTooLargeError } from '../../core/errors.ts';
 import type { ResentEvent } from '../../core/messaging/deadLetterQueue.ts';
 import type { EventOrigin } from '../../core/messaging/recipient.ts';
 import { deduplicationKeySuffix } from '../activation/actorRecord.ts';
-import { type KeyedRecord, RecordTooLargeError } from '../record.ts';
+import type { KeyedRecord } from '../record.ts';
 import { withoutFailures } from './inboxResults.ts';
 
 /** An inbox event is encoded like a store entry with this key. */
@@ -75,14 +76,14 @@ export const toActorRecord = (name: string, { handled, entries: stored }: Single
   };
 };
 
-/** @throws RecordTooLargeError */
+/** @throws StateTooLargeError */
 export const toSingletonRecord = (
   name: string,
   { senders, entries }: KeyedRecord,
   limit = singletonBytesMax,
 ): SingletonRecord => {
   const bytes = Object.values(entries).reduce((sum, { length }) => sum + length, 0);
-  if (bytes > limit) throw new RecordTooLargeError(name, bytes, limit);
+  if (bytes > limit) throw new StateTooLargeError(name, { bytes, limit });
   return {
     handled: senders[inboxSender]?.number ?? 0,
     entries: withRenamedEntry(entries, `actor.${name}${deduplicationKeySuffix}`, originsKey),

@@ -19,7 +19,7 @@ import { retry } from '../../../storage/retry.ts';
 import type { QueuedWrite, Store } from '../../../storage/store.ts';
 import { type ChildHandle, type ChildView, reportFailedEvent, returnEnvelopes } from '../../core/child/child.ts';
 import type { DrainRequest } from '../../core/child/draining.ts';
-import { UnitStateError } from '../../core/errors.ts';
+import { StateTooLargeError, UnitStateError } from '../../core/errors.ts';
 import { Instance } from '../../core/instance/instance.ts';
 import type { MachineView } from '../../core/machine/view.ts';
 import { type DeadLetterSource, toStoppedDeadLetter } from '../../core/messaging/deadLetterQueue.ts';
@@ -42,7 +42,6 @@ import type { Batch } from '../activation/batch.ts';
 import { DeadLetterStore } from '../activation/deadLetters.ts';
 import { restoredSenderPrefix } from '../activation/deduplication.ts';
 import { StorageMonitor } from '../openStorage.ts';
-import { RecordTooLargeError } from '../record.ts';
 import { readCommittedState } from './committedView.ts';
 import { SingletonActor, type SingletonSettings } from './singletonActor.ts';
 
@@ -297,7 +296,7 @@ export class LocalSingleton implements ChildHandle {
     const entries = record?.entries ?? {};
     const oversizedEntry = Object.values(entries).find(({ length }) => length > valueBytesMax + checksumBytes);
     if (oversizedEntry !== undefined)
-      throw new RecordTooLargeError(singletonNameOf(this.id), oversizedEntry.length, valueBytesMax);
+      throw new StateTooLargeError(singletonNameOf(this.id), { bytes: oversizedEntry.length, limit: valueBytesMax });
     const write: QueuedWrite = (outcome) => {
       // The next incarnation may already have read the record.
       if (this.#isKilled) throw new UnitStateError(this.id, 'was killed before its state was stored');

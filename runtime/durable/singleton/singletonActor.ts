@@ -18,7 +18,7 @@ import { type ChildHandle, type ChildHooks, type ProgramContext, reportFailedEve
 import { type DrainRequest, stalledClockTimeoutMs } from '../../core/child/draining.ts';
 import { type ExitReason, isAbnormal } from '../../core/child/exitReason.ts';
 import type { AnyDefinition } from '../../core/definition/define.ts';
-import { toExitReason } from '../../core/errors.ts';
+import { StateTooLargeError, toExitReason } from '../../core/errors.ts';
 import { type DispatchResult, toReport } from '../../core/instance/dispatch.ts';
 import { type EventOutcome, externalEnvelope, ignored, isHandled } from '../../core/messaging/envelope.ts';
 import type { RuntimeWorld } from '../../core/runtimeWorld.ts';
@@ -39,7 +39,7 @@ import { SenderSweep } from '../activation/senderSweep.ts';
 import { StoredMachine } from '../activation/storedMachine.ts';
 import { getTimeSlices } from '../activation/timeSlices.ts';
 import { WaitMonitor } from '../activation/waitMonitor.ts';
-import { type KeyedRecord, RecordTooLargeError, toKeyedRecord } from '../record.ts';
+import { type KeyedRecord, toKeyedRecord } from '../record.ts';
 import { HeldObservations } from './heldObservations.ts';
 import { isProcessDeath, type MachineOwner, SingletonMachine } from './singletonMachine.ts';
 
@@ -144,7 +144,7 @@ export class SingletonActor implements MachineOwner {
       token: singletonNameOf(id),
       ownership: this.#ownership,
       write: ({ record, erases }) => write({ record: record && toKeyedRecord(record), erases }),
-      onFailure: (error) => this.#end(error instanceof RecordTooLargeError ? toExitReason(error) : undefined),
+      onFailure: (error) => this.#end(error instanceof StateTooLargeError ? toExitReason(error) : undefined),
       onDelayed: (error) => world.log.warn('actor_not_stored', { unit: id, reason: errorText(error) }),
       load: () => this.#load(),
     });

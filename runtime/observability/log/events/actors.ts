@@ -94,7 +94,7 @@ export const durableActorEvents = {
   ),
   actor_not_stored: warn('the state of <unit> could not be stored: <reason>', { repeats: true }),
   child_not_stored: warn(
-    "could not persist the state of <actor>'s child '<child>', which will start over after a restart unless it is a task that must not repeat: <why>",
+    "could not persist the input of <actor>'s child '<child>', which will be computed again if the child restarts: <why>",
   ),
   output_not_stored: error('<unit|actor> has finished, but its result could not be stored: <why>'),
   progress_not_stored: warn('a progress report of the job <unit> could not be stored: <why>'),

@@ -12,7 +12,7 @@ import {
   keyed,
   task,
 } from '../../../../index.ts';
-import { RecordTooLargeError } from '../../../../runtime/durable/record.ts';
+import { StateTooLargeError } from '../../../../runtime/core/errors.ts';
 import type { Partition, RecordChange } from '../../../../storage/actorStorage.ts';
 import { LayoutRegistry } from '../../../../storage/commitLog/registry.ts';
 import { Shards, type ShardsOptions } from '../../../../storage/distributed/ownership/shards.ts';
@@ -159,7 +159,7 @@ test('an empty or malformed request does not crash the process', async () => {
 
 test('the sender of a divisible batch learns that the resulting record is too large', async () => {
   const { run, ask } = await hold(async () => {
-    throw new RecordTooLargeError('a', 2_000_000);
+    throw new StateTooLargeError('a', { bytes: 2_000_000, limit: 1_000_000 });
   });
   const answers: unknown[] = [];
   const events = [{ type: 'add' }, { type: 'add' }];
@@ -183,7 +183,7 @@ test('a queued event does not fail with an earlier one that made the record too 
     ask(encodeCbor(request), (data) => answers.push([sender, data && decodeCbor(data)]));
     await run.clock.advance(10);
   }
-  writes[0]?.(new RecordTooLargeError('a', 2_000_000));
+  writes[0]?.(new StateTooLargeError('a', { bytes: 2_000_000, limit: 1_000_000 }));
   await run.clock.advance(10);
   expect(answers.sort()).toEqual([
     ['one', { result: [false], why: { 0: 'crashed' } }],
@@ -204,9 +204,9 @@ test('events whose shared commit was too large are retried one at a time', async
   }
   for (const error of [
     undefined,
-    new RecordTooLargeError('a', 2_000_000),
+    new StateTooLargeError('a', { bytes: 2_000_000, limit: 1_000_000 }),
     undefined,
-    new RecordTooLargeError('a', 2_000_000),
+    new StateTooLargeError('a', { bytes: 2_000_000, limit: 1_000_000 }),
     // The remaining writes store the failure of the third event.
     ...Array.from({ length: 4 }, () => undefined),
   ]) {
