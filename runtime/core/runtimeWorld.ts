@@ -22,6 +22,8 @@ export type Observer = ((
 ) => void) & {
   /** Whether it may receive a `lazyView`, because it rarely needs more than the state value. */
   readonly acceptsLazyView?: boolean;
+  /** Called when a key seems to have no actor. The report may be outdated or repeated (runtime/system/lives.ts). */
+  readonly onAbsent?: (() => void) | undefined;
 };
 
 /** Publishes a keyed actor's events in the order of these calls. */

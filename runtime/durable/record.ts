@@ -94,6 +94,11 @@ export interface KeyedRecord {
   readonly done?: FinalState | undefined;
   /** A counter that increases with each stored state. Releases up to 0.4 drop it. */
   readonly version?: number | undefined;
+  /**
+   * The number of the actor's life (life.ts), or in a remnant, of the next life. Releases up to 0.11 drop it, and it is
+   * never given to an existing actor, whose dead letters may name the dropped one. Jobs have none.
+   */
+  readonly life?: number | undefined;
   /** When the actor last handled an event or changed its state, in Unix milliseconds. Releases up to 0.10 drop it. */
   readonly atMs?: number | undefined;
   /**
@@ -160,6 +165,7 @@ const recordSchema = z.object({
   entries: z.record(z.string(), z.instanceof(Uint8Array)),
   senders: z.record(z.string(), handledBatchSchema),
   version: z.number().optional(),
+  life: z.number().optional(),
   atMs: z.number().optional(),
   remnant: z.object({ erases: z.boolean() }).optional(),
   clock: z.tuple([z.string(), z.number()]).optional(),
@@ -241,9 +247,10 @@ export const encodeRecord = (
   limit = recordBytesMax,
   clock?: WriterClock,
 ): Uint8Array => {
-  const { key, entries, senders, version, atMs, done, remnant } = record;
+  const { key, entries, senders, version, life, atMs, done, remnant } = record;
   const stored: Partial<Record<keyof KeyedRecord, unknown>> = { key, entries, senders };
   if (version !== undefined) stored.version = version;
+  if (life !== undefined) stored.life = life;
   if (atMs !== undefined) stored.atMs = atMs;
   if (done !== undefined) stored.done = done;
   if (remnant !== undefined) stored.remnant = remnant;

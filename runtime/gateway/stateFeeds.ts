@@ -90,11 +90,12 @@ export class StateFeeds {
 
   #open({ actors, token, key }: KeyedActorTarget, salt: string): Feed {
     const listeners = new Set<FeedListener>();
+    const publish = (view?: Omit<MachineView, 'error'>): void => {
+      const state = createStateEncoder(actors, salt, view);
+      for (const listener of listeners) listener.onState(state);
+    };
     const unsubscribers = [
-      this.#system.actor(actors.definition, key).subscribe((view) => {
-        const state = createStateEncoder(actors, salt, view);
-        for (const listener of listeners) listener.onState(state);
-      }),
+      this.#system.actor(actors.definition, key).subscribe(publish, publish),
       this.#system.actor(actors.definition.name).onNotice(({ type }) => {
         if (type === 'ended') for (const listener of listeners) listener.onInterrupted();
       }),

@@ -7,9 +7,11 @@ import { stateNodesOf } from '../core/definition/machineNames.ts';
 import type { RequestOptions, RequestOutcome } from '../core/definition/replies.ts';
 import { toSynchronous } from '../core/definition/synchronous.ts';
 import { wholeView } from '../core/machine/lazyView.ts';
+import { lifeOf } from '../core/machine/life.ts';
 import { type MachineView, publicView, type View } from '../core/machine/view.ts';
 import type { KeyedActorTarget } from '../core/messaging/keyedActors.ts';
 import { checkRequest, requestKeyedActor, withView } from '../durable/requests.ts';
+import { ActorDeletedError } from './lives.ts';
 import type { RunningTree } from './runningTree.ts';
 import { StalledClockError, waitFor, withTimeout } from './waits.ts';
 
@@ -53,7 +55,10 @@ const requestWithTimeout = async (
   const sendAndWait = async (check: typeof matchView, signal: AbortSignal): Promise<RequestOutcome> => {
     const outcome = await requestKeyedActor(target, event, options);
     if (outcome.outcome !== 'handled' || isTargetState === undefined || signal.aborted) return outcome;
-    const view = check(outcome.view as unknown as MachineView) ?? (await waitFor(tree, id, check, signal));
+    const firstView = outcome.view as unknown as MachineView;
+    const life = lifeOf(firstView);
+    if (life === null) throw new ActorDeletedError(id);
+    const view = check(firstView) ?? (await waitFor(tree, id, check, signal, life));
     return withView({ ...outcome }, () => wholeView(view));
   };
   const result = withTimeout(tree.clock, `the request to '${id}'`, { withinMs }, matchView, sendAndWait);
@@ -65,7 +70,8 @@ const requestWithTimeout = async (
     // necessary through another process.
     const hasStopped = error instanceof IsochronError && stoppedCodes.has(error.code) && tree.byKey(id) === undefined;
     const hasTimedOut = error instanceof DeadlineError && !(error instanceof StalledClockError);
-    if (!hasTimedOut && !hasStopped) throw error;
+    // After a deletion, nobody can tell any more whether the actor reached the state.
+    if (!hasTimedOut && !hasStopped && !(error instanceof ActorDeletedError)) throw error;
     const view = lastView;
     return view === undefined ? { outcome: 'unknown' } : withView({ outcome: 'unknown' }, () => wholeView(view));
   }

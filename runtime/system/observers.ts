@@ -1,7 +1,7 @@
 /**
  * Manages the observers of each supervised child, across restarts. An observer sees every *dispatch*: an event and the
- * resulting state. Local code subscribes with `watch`, and remote viewers hold a renewable lease (`live.watch`). A
- * failing observer is removed without affecting the child or other observers.
+ * resulting state. Local code subscribes with `watch`, and remote viewers hold a renewable lease (`live.watch`). An
+ * observer's error is logged, and affects neither its subscription, nor the child, nor other observers.
  */
 
 import { isDeepStrictEqual } from 'node:util';
@@ -10,6 +10,7 @@ import { Timeout } from '../../timing/timeout.ts';
 import { guardListener } from '../base/asyncContext.ts';
 import type { ChildHandle } from '../core/child/child.ts';
 import { deepCopy } from '../core/machine/deepCopy.ts';
+import { lifeOf, withLife } from '../core/machine/life.ts';
 import type { MachineView } from '../core/machine/view.ts';
 import type { Observer, Viewer } from '../core/runtimeWorld.ts';
 import { idPartOf } from '../durable/record.ts';
@@ -66,6 +67,14 @@ export class Observers {
     });
     await this.#showCurrent(id, (view) => isOvertaken || this.observerOf(id)?.({ type: 'stored' }, view, []));
     unwatch();
+    this.observerOf(id)?.onAbsent?.();
+  }
+
+  /** Returns a function that calls an application's listener, and logs its errors. */
+  guard<Args extends unknown[]>(id: string, listener: (...args: Args) => unknown): (...args: Args) => void {
+    return guardListener<Args>(listener, (error, ..._args) =>
+      this.#world.log.warn('observer_failed', { unit: id, error: errorText(error) }),
+    );
   }
 
   /**
@@ -73,20 +82,17 @@ export class Observers {
    */
   watch(id: string, observer: Observer, wantsEmitted = false): () => void {
     const watchers = this.#watchers.get(id) ?? new Set();
-    const { acceptsLazyView = false } = observer;
+    const { acceptsLazyView = false, onAbsent } = observer;
     let isWatching = true;
     let lastState: readonly unknown[] | undefined;
-    const notify = guardListener(observer, (error) => {
-      unwatch();
-      this.#world.log.warn('observer_failed', { unit: id, error: errorText(error) });
-    });
+    const notify = this.guard(id, observer);
     const guardedObserver: Observer = (event, snapshot, taken, isEmitted = false, sentEvent = undefined) => {
       // A singleton's observation may arrive after the listener has unsubscribed.
       if (isEmitted !== wantsEmitted || !isWatching) return;
       // A keyed actor's record is reported after every commit and restart, even if its state is the same. The version
       // alone does not identify a state, because it starts again when a key is reused.
       const mayRepeat = !isEmitted && !acceptsLazyView && snapshot.version;
-      const state = mayRepeat ? [snapshot.version, snapshot.value, snapshot.context] : undefined;
+      const state = mayRepeat ? [lifeOf(snapshot), snapshot.version, snapshot.value, snapshot.context] : undefined;
       if (state !== undefined && isDeepStrictEqual(state, lastState)) return;
       lastState = state;
       notify(event, snapshot, taken, isEmitted, sentEvent);
@@ -98,7 +104,7 @@ export class Observers {
       this.#updateObservers(id);
     };
     this.#watchers.set(id, watchers);
-    watchers.add(Object.assign(guardedObserver, { acceptsLazyView }));
+    watchers.add(Object.assign(guardedObserver, { acceptsLazyView, onAbsent }));
     if (wantsEmitted) this.#emittedEventObservers.add(guardedObserver);
     this.#updateObservers(id);
     return unwatch;
@@ -113,15 +119,19 @@ export class Observers {
   observerOf(id: string): Observer | undefined {
     const observers = [...(this.#watchers.get(id) ?? [])];
     if (observers.length <= 1) return observers[0];
-    return (event, view, taken, isEmitted, sentEvent) => {
+    const notifyAll: Observer = (event, view, taken, isEmitted, sentEvent) => {
       // A keyed actor's view belongs to its caller, who may change it. All copies are made before any caller runs.
       const isCopied = view.version !== undefined && isEmitted !== true;
       const views = observers.map((_, index) =>
-        isCopied && index > 0 ? (deepCopy({ ...view }) as MachineView) : view,
+        isCopied && index > 0 ? withLife(deepCopy({ ...view }) as MachineView, lifeOf(view)) : view,
       );
       for (const [index, observe] of observers.entries())
         observe(event, views[index] ?? view, taken, isEmitted, sentEvent);
     };
+    const onAbsent = (): void => {
+      for (const observer of observers) observer.onAbsent?.();
+    };
+    return Object.assign(notifyAll, { onAbsent });
   }
 
   viewerOf(id: string): Viewer | undefined {

@@ -12,6 +12,7 @@ import { checkOptions } from '../options/check.ts';
 import { optionTable } from '../options/table.ts';
 import { isInTransaction, refuseInAction } from './callsFromActions.ts';
 import { request } from './keyedRequest.ts';
+import { watchLives } from './lives.ts';
 import type { RunningTree } from './runningTree.ts';
 import { ask, waitFor, withTimeout } from './waits.ts';
 
@@ -63,8 +64,11 @@ class TreeActorRef<M extends AnyStateMachine> implements ActorRef<M> {
     return view;
   }
 
-  subscribe(listener: (view: View<M>) => void): () => void {
-    return this.#tree.watch(this.id, (_event, view) => listener(publicView(view)));
+  subscribe(listener: (view: View<M>) => void, onDeleted?: () => void): () => void {
+    const onView = (view: MachineView): void => listener(publicView(view));
+    if (onDeleted !== undefined && this.#tree.hostIdOf(this.id) !== this.id)
+      return watchLives(this.#tree, this.id, onView, onDeleted);
+    return this.#tree.watch(this.id, (_event, view) => onView(view));
   }
 
   waitFor(predicate: (view: View<M>) => boolean, options?: WaitOptions): Promise<View<M>> {

@@ -11,6 +11,7 @@ import { areTimersFake } from '../clock/realTimers.ts';
 import { whenStalled } from '../clock/virtualClock.ts';
 import type { ExitReason } from '../core/child/exitReason.ts';
 import { ActorEndedError, MachineStartError, UnitStateError } from '../core/errors.ts';
+import { hasLifeEnded, type Life, lifeOf } from '../core/machine/life.ts';
 import type { MachineView } from '../core/machine/view.ts';
 import type { WaitOptions } from '../core/messaging/actorRef.ts';
 import { exposeCaller } from '../core/messaging/caller.ts';
@@ -18,6 +19,7 @@ import { checkEvent } from '../core/messaging/mailbox.ts';
 import type { Notice } from '../core/messaging/notices.ts';
 import type { Observer } from '../core/runtimeWorld.ts';
 import { eventFor } from '../supervisor/destination.ts';
+import { ActorDeletedError, AwaitedLife } from './lives.ts';
 import type { RunningTree } from './runningTree.ts';
 
 /** The default timeout. It is long enough for a restart with backoff. */
@@ -123,16 +125,24 @@ const idleTimeoutMs = 250;
 /** The retry delay for reading a keyed actor that crashes on start. It is long, because each read repeats the crash. */
 const startRetryMs = 10_000;
 
-/** Waits until `matchView` returns a value for the current or a later state, across restarts. A view may be lazy. */
+/**
+ * Waits until `matchView` returns a value for the current or a later state, across restarts. A view may be lazy.
+ * @param knownLife the life of a keyed actor to which the wait belongs, if the caller has seen it already
+ */
 export const waitFor = <T>(
   tree: RunningTree,
   id: string,
   matchView: (view: MachineView) => T | undefined,
   abortSignal: AbortSignal,
+  knownLife?: Life,
 ): Promise<T> =>
   new Promise((resolve, reject) => {
     const { clock, notices } = tree;
     const wait = new PendingWait(resolve, reject, abortSignal);
+    const life = new AwaitedLife(tree, id, wait, knownLife);
+    const hostId = tree.hostIdOf(id);
+    /** A keyed actor's states that arrive before the first read has told which life the wait belongs to. */
+    let earlyViews: MachineView[] | undefined = hostId !== id && knownLife === undefined ? [] : undefined;
     /** Why the actor last exited, if it has restarted during the wait. */
     let lastExit: ExitReason | undefined;
     const idleTimer = new Timeout(clock);
@@ -144,20 +154,29 @@ export const waitFor = <T>(
     };
     const startIdleTimer = (reason: ExitReason): void => idleTimer.start(idleTimeoutMs, () => void failIfIdle(reason));
     const checkView = (view: MachineView): void => {
+      if (wait.isSettled || !life.includes(view)) return;
       wait.resolveIfMatched(() => matchView(view));
       if (!wait.isSettled && view.status === 'done' && tree.byKey(id) !== undefined)
         wait.fail(new ActorEndedError(id, { type: 'normal' }, currentStateSuffix(view)));
       if (!wait.isSettled && lastExit !== undefined) startIdleTimer(lastExit);
     };
+    const checkEarlyViews = (currentLife: Life): void => {
+      const views = earlyViews ?? [];
+      earlyViews = undefined;
+      for (const view of views) if (!hasLifeEnded(lifeOf(view), currentLife)) checkView(view);
+    };
     const checkCurrent = async (): Promise<void> => {
       try {
         const view = await tree.look(id);
+        checkEarlyViews(lifeOf(view));
         checkView(view);
         // A finished actor will never show another state.
         if (view.status === 'done' && view === tree.finalViewOf(id))
           wait.fail(new ActorEndedError(id, { type: 'normal' }, currentStateSuffix(view)));
       } catch (error) {
+        checkEarlyViews(undefined);
         if (wait.isSettled) return;
+        life.failIfEnded();
         if (tree.byKey(id) !== undefined) {
           // The keyed actor is temporarily unreadable, so retry. If its machine fails to start, retry only rarely: a
           // request with `input` may still create the actor, and the subscription then reports its state.
@@ -180,14 +199,13 @@ export const waitFor = <T>(
       else if (tree.finalViewOf(id) !== undefined) recheck();
       else wait.fail(new ActorEndedError(id, notice.reason));
     };
-    const observer: Observer = (_event, view) => checkView(view);
+    const observer: Observer = (_event, view) => (earlyViews === undefined ? checkView(view) : earlyViews.push(view));
     wait.addCleanups(
-      tree.watch(id, Object.assign(observer, { acceptsLazyView: true })),
+      tree.watch(id, Object.assign(observer, { acceptsLazyView: true, onAbsent: life.failIfEnded })),
       tree.whenGone(recheck),
       notices.hear(id, onNotice),
       () => idleTimer.cancel(),
     );
-    const hostId = tree.hostIdOf(id);
     // Another process may have changed a keyed actor while its child was down in this one.
     if (hostId !== id) wait.addCleanups(notices.hear(hostId, ({ type }) => type === 'started' && recheck()));
     recheck();
@@ -210,6 +228,7 @@ export const ask = <T>(
     checkEvent(givenEvent);
     // Concurrent calls may pass the same object, so each recognises its dispatch and its dead letter by its copy.
     const event = destination === undefined ? givenEvent : eventFor(destination, exposeCaller(givenEvent));
+    const life = new AwaitedLife(tree, id, wait);
     let isReceived = false;
     const onNotice = (notice: Notice): void => {
       if (notice.type === 'deadLetter' && notice.event === event) {
@@ -225,15 +244,19 @@ export const ask = <T>(
       // same type is the one that was sent, unless it is known to be another sender's.
       const isOfOtherSender = sentEvent !== event && sentEvent.type === type;
       isReceived ||= destination?.sendAndRead === undefined && type === event.type && !isOfOtherSender;
-      if (isReceived) wait.resolveIfMatched(() => reply(view));
+      if (isReceived && life.includes(view)) wait.resolveIfMatched(() => reply(view));
     };
     const observer: Observer = (observed, view, _taken, _isEmitted, sentEvent) => checkView(observed, view, sentEvent);
-    wait.addCleanups(tree.watch(id, observer), tree.notices.hear(id, onNotice));
+    wait.addCleanups(
+      tree.watch(id, Object.assign(observer, { onAbsent: life.failIfEnded })),
+      tree.notices.hear(id, onNotice),
+    );
     /**
      * Looks for the reply in the state that the event produced, and then in the current state. The two differ if other
      * events were handled in between.
      */
     const checkResult = async (view: MachineView): Promise<void> => {
+      if (lifeOf(view) === null) throw new ActorDeletedError(id);
       isReceived = true;
       checkView(event, view);
       if (!wait.isSettled) checkView(event, await tree.look(id));

@@ -35,13 +35,15 @@ export interface ActorRef<M extends AnyStateMachine = AnyStateMachine, out Repli
   snapshot(): Promise<View<M>>;
   /**
    * Calls `listener` after every event that the actor handles, across restarts. Returns a function that unsubscribes.
+   * An error in a listener is logged, and the subscription continues.
+   * @param onDeleted is called when a keyed actor has been deleted or has expired. Later states belong to a new actor.
    */
-  subscribe(listener: (view: View<M>) => void): () => void;
+  subscribe(listener: (view: View<M>) => void, onDeleted?: () => void): () => void;
   /**
    * Resolves with the first state that satisfies `predicate`, starting with the current state. The wait continues
-   * across restarts.
-   * @throws DeadlineError on timeout; ActorEndedError if the actor exits permanently, is down, or has restarted and has
-   * nothing left that could change its state; UnitNotFoundError if there is no such actor
+   * across restarts. If a key has no actor, the wait belongs to its next one.
+   * @throws DeadlineError on timeout; ActorEndedError if the actor exits permanently, is down or deleted, or has restarted
+   * and has nothing left that could change its state; UnitNotFoundError if there is no such actor
    */
   waitFor(predicate: (view: View<M>) => boolean, options?: WaitOptions): Promise<View<M>>;
   /**

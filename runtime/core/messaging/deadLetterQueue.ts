@@ -52,6 +52,8 @@ export interface ResentEvent {
   readonly receiver?: readonly string[] | undefined;
   /** The encoded input of the request that would have created the actor. */
   readonly input?: unknown;
+  /** The life of the keyed actor to which the letter belongs (life.ts). Releases up to 0.11 stored none. */
+  readonly life?: number | undefined;
   /** Whether the event became a dead letter only because its receiver ignored it. */
   readonly wasIgnored?: boolean | undefined;
 }

@@ -61,7 +61,7 @@ export class Notices {
   readonly #listeners = new Map<string, Set<NoticeListener>>();
   readonly #onListenerError: (id: string, error: unknown) => void;
 
-  /** `onListenerError` is called when a listener throws and is removed. */
+  /** `onListenerError` is called when a listener throws. */
   constructor(onListenerError: (id: string, error: unknown) => void) {
     this.#onListenerError = onListenerError;
   }
@@ -74,10 +74,9 @@ export class Notices {
     const key = id ?? allChildren;
     const listeners = this.#listeners.get(key) ?? new Set();
     this.#listeners.set(key, listeners);
-    const subscription: NoticeListener = guardListener(listener, (error, notice) => {
-      this.#removeListener(key, listeners, subscription);
-      this.#onListenerError(notice.id, error);
-    });
+    const subscription: NoticeListener = guardListener(listener, (error, notice) =>
+      this.#onListenerError(notice.id, error),
+    );
     listeners.add(subscription);
     return () => this.#removeListener(key, listeners, subscription);
   }

@@ -12,6 +12,7 @@ import type { Ownership, PageChanges } from '../../../storage/actorStorage.ts';
 import { decodeEntry, encodeValidEntry } from '../../../storage/entries.ts';
 import { shortLivedSlabs } from '../../../storage/slabs.ts';
 import type { StoreValue } from '../../../storage/store.ts';
+import { hasLifeEnded, type Life, unnumberedLife } from '../../core/machine/life.ts';
 import { type EventOutcome, handled, ignored, isHandled } from '../../core/messaging/envelope.ts';
 import type { EventResult } from '../../core/messaging/keyedActors.ts';
 import { deferredEventsSuffix } from '../../core/state/durable.ts';
@@ -61,6 +62,8 @@ export interface RecordOptions {
   readonly observations?: { prepareRelease(): () => void };
   /** Opens the actor's history from its stored entry. Undefined if the definition keeps no history. */
   readonly openHistory?: ((stored: StoreValue | undefined) => ActorHistory) | undefined;
+  /** Returns the number of a new life (life.ts). Singletons and jobs have no lives. */
+  readonly createLife?: (() => number) | undefined;
   /** Called for each event that has failed, whether or not the actor keeps a history. */
   readonly onFailure?: (event: AnyEventObject, error: string | undefined) => void;
 }
@@ -85,8 +88,8 @@ const countsAsTable = (suffix: string): boolean =>
 /** Whether an entry of the store describes attempts at events, and so is kept even if the actor does not exist. */
 const isAttemptEntry = (key: string): boolean =>
   key.endsWith(crashMarksSuffix) || key.endsWith(committedFailuresSuffix);
-/** How often a remnant that remembers failed requests checks whether their dead letters still exist. */
-const failedRequestsCheckMs = 3_600_000;
+/** How often a remnant that its dead letters need checks whether they still exist. */
+const lettersCheckMs = 3_600_000;
 /** The dead letters in a record share one entry, and an entry may not be larger than 1 MB. */
 const lettersBytesMax = 990_000;
 const remoteStatus = (): SenderStatus => 'remote';
@@ -124,6 +127,8 @@ export class ActorRecord {
   readonly #current: { record: ActorRecord };
   #emittedLog: EmittedEventLog | undefined;
   #finalState: KeyedRecord['done'];
+  /** If the actor does not exist, the next life, which a dead letter has reserved. */
+  #life: number | undefined;
   #progressedAtMs: number | undefined;
   #deduplicationTable: DeduplicationTable | undefined;
   #isChanged = false;
@@ -143,6 +148,7 @@ export class ActorRecord {
     this.#isStored = stored !== undefined;
     this.key = stored?.key ?? options.key;
     this.#finalState = stored?.done;
+    this.#life = stored?.life;
     this.#progressedAtMs = stored?.atMs;
     this.version = predecessor?.version ?? stored?.version ?? 0;
     const rolledBack = options.findRolledBack?.();
@@ -238,6 +244,48 @@ export class ActorRecord {
     return !this.exists && this.requests.table?.hasFailures === true;
   }
 
+  /** Whether the actor does not exist, and its dead letters need the record. */
+  get isNeededByLetters(): boolean {
+    return this.hasOnlyFailedRequests || (!this.exists && this.#life !== undefined);
+  }
+
+  /** Drops what a remnant has kept for its dead letters, once they are gone. */
+  onLettersRemoved(): void {
+    if (this.hasOnlyFailedRequests) this.requests.clear();
+    this.#life = undefined;
+  }
+
+  /** The life that the actor's views show. */
+  get life(): Life {
+    if (this.#options.createLife === undefined) return undefined;
+    return this.exists ? (this.#life ?? unnumberedLife) : null;
+  }
+
+  /**
+   * Creates the actor.
+   * @param letterLife the life of the resent dead letter that creates it. That life continues, so that its other letters
+   * are accepted too.
+   */
+  beginLife(letterLife: number | undefined): void {
+    this.#life ??= letterLife ?? this.#options.createLife?.();
+    this.exists = true;
+  }
+
+  /** Returns the life to which a new dead letter belongs. That is the next one if the actor does not exist. */
+  reserveLife(): number | undefined {
+    const { createLife } = this.#options;
+    if (this.exists || createLife === undefined) return this.life ?? undefined;
+    this.#life ??= createLife();
+    this.#hasEvidence = true;
+    this.#isChanged = true;
+    return this.#life;
+  }
+
+  /** Whether a resent dead letter belongs to another actor with this key. */
+  isOtherLife(letterLife: number | undefined): boolean {
+    return hasLifeEnded(letterLife, this.#life);
+  }
+
   hasSpaceForLetter(bytes: number): boolean {
     const lettersBytes = this.letters.bytes + bytes;
     return lettersBytes <= lettersBytesMax && this.store.hasSpace(lettersBytes);
@@ -255,7 +303,7 @@ export class ActorRecord {
     const origins = this.#deduplicationTable;
     const originsNeededForMs = () =>
       origins ? this.#options.senderSweep.neededForMs(origins, batches.minimumAgeMs) : 0;
-    return batches.neededForMs || originsNeededForMs() || (this.hasOnlyFailedRequests ? failedRequestsCheckMs : 0);
+    return batches.neededForMs || originsNeededForMs() || (this.isNeededByLetters ? lettersCheckMs : 0);
   }
 
   /** Makes the next commit delete a remnant that is no longer needed. */
@@ -462,7 +510,15 @@ export class ActorRecord {
     this.requests.serialize(addEntry);
     addEntry(emittedEventsKeySuffix, this.#emittedLog?.serialize());
     const { key, version, batches } = this;
-    return { key, entries, senders: batches.senders, done: this.#finalState, version, atMs: this.#progressedAtMs };
+    return {
+      key,
+      entries,
+      senders: batches.senders,
+      done: this.#finalState,
+      version,
+      life: this.#life,
+      atMs: this.#progressedAtMs,
+    };
   }
 
   #snapshotOfRemnant(): RecordSnapshot {
@@ -475,6 +531,7 @@ export class ActorRecord {
       entries,
       senders: this.batches.senders,
       version: this.version,
+      life: this.#life,
       remnant,
     });
   }

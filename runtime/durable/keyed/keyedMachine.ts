@@ -120,6 +120,8 @@ export class KeyedMachine implements Runner, RunOwner, ChildHooks {
   #currentDispatch: CurrentDispatch | undefined;
   /** The encoded input of the request that is creating, or has created, the actor. */
   #input: unknown;
+  /** If the current batch is a resent dead letter, the life to which it belongs. */
+  #letterLife: number | undefined;
   #isTentative = false;
   /** The steps of the current dispatch. Undefined until a remote viewer watches. */
   #viewedSteps: Parameters<Observer>[] | undefined;
@@ -238,6 +240,7 @@ export class KeyedMachine implements Runner, RunOwner, ChildHooks {
       this.delete({ erases: false });
     }
     if (this.#isAbsent) this.#input = batch?.input;
+    this.#letterLife = batch?.resent?.life;
     if (this.#recovery !== undefined)
       return this.#recovery.run().finally(() => {
         this.#recovery = undefined;
@@ -278,6 +281,7 @@ export class KeyedMachine implements Runner, RunOwner, ChildHooks {
   #dispatch(envelope: Envelope, id: string, reply?: PendingReply): DispatchResult {
     const { event } = envelope;
     if (this.#hungAtStart) return this.#options.activation.poisonGuard.reportQuarantined(this.record, event, 'hung');
+    if (this.record.isOtherLife(this.#letterLife)) return { outcome: ignored };
     this.#lastExit = undefined;
     const dispatch = { id, event, reply };
     if (this.#isAbsent) return this.#dispatchFirstEvent(envelope, dispatch);
@@ -330,7 +334,7 @@ export class KeyedMachine implements Runner, RunOwner, ChildHooks {
     const { definition } = this.#options.host;
     const mayRest = this.#instance === undefined && this.#recovery === undefined;
     const view = mayRest ? this.stored.readIfOutdated() : undefined;
-    if (view !== undefined) return encodeView(view, definition, this.record.version);
+    if (view !== undefined) return encodeView(view, definition, this.record);
     return andThen(this.prepare(), () => this.encodedView());
   }
 
@@ -378,11 +382,10 @@ export class KeyedMachine implements Runner, RunOwner, ChildHooks {
    */
   encodedView(isJustSaved = false): unknown {
     const view = this.view();
-    const { version } = this.record;
     const context = isJustSaved ? this.stored.findEncodedContext(view.context) : undefined;
     return context === undefined
-      ? encodeView(view, this.#options.host.definition, version)
-      : encodeSavedView(view, context, version);
+      ? encodeView(view, this.#options.host.definition, this.record)
+      : encodeSavedView(view, context, this.record);
   }
 
   /** The time until the final state expires. It is undefined if there is none, or if it is retained forever. */
@@ -541,7 +544,7 @@ export class KeyedMachine implements Runner, RunOwner, ChildHooks {
   applied(): void {
     if (!this.#isTentative) return;
     this.#isTentative = false;
-    this.record.exists = true;
+    this.record.beginLife(this.#letterLife);
     this.acceptDispatch();
     if (this.#instance?.hasTask === true) this.#instance.tasks.review();
   }

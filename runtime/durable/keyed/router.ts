@@ -375,7 +375,8 @@ export class KeyedRouter {
     if (call?.fingerprint !== undefined) batch.fingerprint = call.fingerprint;
     if (call?.input !== undefined) batch.input = call.input;
     if (resent?.input !== undefined) batch.input = resent.input;
-    if (resent?.originalId !== undefined) batch.resent = { originalId: resent.originalId, receiver: resent.receiver };
+    if (resent?.originalId !== undefined)
+      batch.resent = { originalId: resent.originalId, receiver: resent.receiver, life: resent.life };
     if (onReport !== undefined) batch.wantsReport = true;
     if (queued.some(isTraced)) batch.traces = queued.map(({ traceparent = '' }) => traceparent);
     if (stored === undefined) return batch;

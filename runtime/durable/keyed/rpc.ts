@@ -62,7 +62,13 @@ const requestSchema = z.discriminatedUnion('do', [
     first: z.number().optional(),
     origins: originsSchema,
     settled: originsSchema,
-    resent: z.object({ originalId: z.string().optional(), receiver: z.array(z.string()).optional() }).optional(),
+    resent: z
+      .object({
+        originalId: z.string().optional(),
+        receiver: z.array(z.string()).optional(),
+        life: z.number().optional(),
+      })
+      .optional(),
     fences: z.record(z.string(), z.number()).optional(),
     wantsResults: z.boolean().optional(),
     wantsReport: z.boolean().optional(),

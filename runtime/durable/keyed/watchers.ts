@@ -5,6 +5,7 @@ import type { StoreValue } from '../../../storage/store.ts';
 import type { AnyDefinition } from '../../core/definition/define.ts';
 import { deepCopy } from '../../core/machine/deepCopy.ts';
 import { lazyView } from '../../core/machine/lazyView.ts';
+import { unnumberedLife, withLife } from '../../core/machine/life.ts';
 import type { MachineView } from '../../core/machine/view.ts';
 import type { Observer } from '../../core/runtimeWorld.ts';
 import { EmittedEventCursor, emittedEventsKeySuffix } from '../activation/emittedEvents.ts';
@@ -89,19 +90,30 @@ export class Watchers {
    * Prepares the view of a record that this process is writing, so that a wait need not decode and match it.
    * @param value the state value of the running machine whose state the record holds
    */
-  noteWrite(token: string, data: Uint8Array, { key, version, done }: RecordSnapshot, value: unknown): void {
+  noteWrite(
+    token: string,
+    data: Uint8Array,
+    { key, version, life = unnumberedLife, done }: RecordSnapshot,
+    value: unknown,
+  ): void {
     const watcher = this.#watchers.get(token);
     if (watcher?.observer.acceptsLazyView !== true) return;
     const viewOf = (record: KeyedRecord) => storedView(this.#options.definition, token, record) as MachineView;
     if (done !== undefined)
       watcher.ownWrite = {
         data,
-        view: viewOf({ key, version, done: deepCopy(done) as typeof done, entries: {}, senders: {} }),
+        view: viewOf({ key, version, life, done: deepCopy(done) as typeof done, entries: {}, senders: {} }),
       };
     else if (value !== undefined) {
       // A wait may keep the view for days, and the original bytes would retain their whole slab.
       const copy = Buffer.from(data);
-      watcher.ownWrite = { data, view: lazyView(value, () => viewOf(decodeRecord(copy))) };
+      watcher.ownWrite = {
+        data,
+        view: withLife(
+          lazyView(value, () => viewOf(decodeRecord(copy))),
+          life,
+        ),
+      };
     }
   }
 
@@ -119,9 +131,12 @@ export class Watchers {
       watcher.observer({ type: 'stored' }, ownView, []);
       return;
     }
-    const record = decodeRecord(data);
-    const view = storedView(definition, token, record);
-    if (view === undefined) return;
+    const record = data.length === 0 ? undefined : decodeRecord(data);
+    const view = record && storedView(definition, token, record);
+    if (record === undefined || view === undefined) {
+      watcher.observer.onAbsent?.();
+      return;
+    }
     watcher.observer({ type: 'stored' }, view, []);
     const { events = [], missed = 0 } = watcher.cursor?.advance(this.#emittedLogOf(token, record)) ?? {};
     if (missed > 0) onMissed(token, missed);

@@ -20,6 +20,7 @@ import {
 } from '../../../core/evolution/matchStored.ts';
 import { outlinePrefixOf } from '../../../core/evolution/outline.ts';
 import { type TaskKeys, taskKeysSuffix } from '../../../core/evolution/taskKeys.ts';
+import { unnumberedLife, withLife } from '../../../core/machine/life.ts';
 import type { PersistedState } from '../../../core/machine/persistedState.ts';
 import { type MachineView, storedStateToView, type VisibleState } from '../../../core/machine/view.ts';
 import type { KeyStatus } from '../../../core/messaging/keyedActors.ts';
@@ -131,7 +132,8 @@ export const storedView = (
   match?: RecordMatch,
 ): MachineView | undefined => {
   const actor = toStoredActor(definition, token, record, match);
-  return actor && { ...storedStateToView(definition.machine, actor, actor.status), version: record.version ?? 0 };
+  const { version = 0, life = unnumberedLife } = record;
+  return actor && withLife({ ...storedStateToView(definition.machine, actor, actor.status), version }, life);
 };
 
 /** The fields of an actor that appear in a list. */
