@@ -15,8 +15,8 @@ import { type Envelope, externalEnvelope, internalEnvelope } from '../messaging/
 import type { DurableState } from '../state/durable.ts';
 import { decodeState, encodeState, isStorable } from '../state/values.ts';
 
-/** Maximum number of deferred events per actor. */
-const deferredEventsMax = 1_024;
+/** The limit per actor. It is read on each use, so that a test can lower it. */
+export const deferredEventLimits = { count: 1_024 } as const;
 
 export interface DeferredEvent {
   readonly envelope: Envelope;
@@ -80,7 +80,7 @@ export class DeferredEvents {
     arrival = internalEnvelope(unhandled),
   ): 'deferred' | 'overflow' | 'invalid' | 'unhandled' {
     if (!this.defers(unhandled)) return 'unhandled';
-    if (this.size >= deferredEventsMax) return 'overflow';
+    if (this.size >= deferredEventLimits.count) return 'overflow';
     const sent = copyEvent(arrival.event);
     const event = this.#isTransactional ? unhandled : copyEvent(unhandled);
     const base = arrival.source === 'external' ? externalEnvelope(sent) : internalEnvelope(event);
