@@ -113,7 +113,7 @@ export class SharedDeadLetterLog implements DeadLetterLog {
       const isStreamFull = count > 0 && (count >= maxMessages * fullFraction || bytes > maxBytes * fullFraction);
       if (!isActorFull && !isStreamFull) return this.#append(token, letter).then(() => true);
       await this.#updateCandidates(lastSeq);
-      const number = this.#candidates.take(letter.data, isActorFull ? subject : undefined);
+      const number = this.#candidates.take(letter.data, isActorFull ? subject : undefined, this.#clock.now());
       if (number === undefined) return false;
       if (await this.#evict(number)) onEvicted();
     }
@@ -150,7 +150,7 @@ export class SharedDeadLetterLog implements DeadLetterLog {
   async #evict(number: number): Promise<boolean> {
     try {
       const letter = await this.#stream.get(number);
-      const isEvictable = letter !== undefined && evictionOf(letter.data) !== undefined;
+      const isEvictable = letter !== undefined && evictionOf(letter.data, this.#clock.now()) !== undefined;
       return isEvictable && (await this.#stream.remove(number, overwriteOnDisk));
     } catch (error) {
       // The index no longer has this dead letter, although the stream may.

@@ -26,7 +26,7 @@ export interface LocalStorageOptions {
 export const createLocalActorStorage = ({ random, ...settings }: LocalStorageOptions): ActorStorage => {
   const options = { ...settings, groupCommit: new GroupCommit(settings.store, settings.clock) };
   return {
-    deadLetters: new LocalDeadLetterLog(options.store, options.name),
+    deadLetters: new LocalDeadLetterLog(options.store, options.name, options.clock),
     history: new LocalHistoryLog(options),
     join: async ({ listener, keepMs, deployment }) => {
       const partition = new LocalPartition({ ...options, listener, keepMs, deployment, processId: randomId(random) });

@@ -5,6 +5,7 @@
  * Consecutive additions, or consecutive removals, form a group that writes the log's totals only once. The
  * two kinds never mix, so that a removal cannot fail because an addition finds the disk full.
  */
+import type { Clock } from '../../timing/clock.ts';
 import {
   type AddedDeadLetters,
   type DeadLetterExtent,
@@ -87,6 +88,7 @@ interface Group {
 
 export class LocalDeadLetterLog implements DeadLetterLog {
   readonly #store: Store;
+  readonly #clock: Clock;
   readonly #prefix: string;
   readonly #totalsKey: string;
   /** The keys of all dead letters, cached on first use. They include those of a running commit, for which reads wait. */
@@ -94,8 +96,9 @@ export class LocalDeadLetterLog implements DeadLetterLog {
   #candidates = new EvictionCandidates();
   #openGroup: Group | undefined;
 
-  constructor(store: Store, name: string) {
+  constructor(store: Store, name: string, clock: Clock) {
     this.#store = store;
+    this.#clock = clock;
     this.#prefix = `${deadLetterPrefix}${name}.`;
     this.#totalsKey = totalsPrefix + name;
   }
@@ -213,7 +216,7 @@ export class LocalDeadLetterLog implements DeadLetterLog {
       const limit = this.#findExceededLimit(draft, token, [letter]);
       if (limit === undefined) return true;
       this.#updateCandidates(draft);
-      const number = this.#candidates.take(letter.data, limit === 'actor' ? token : undefined);
+      const number = this.#candidates.take(letter.data, limit === 'actor' ? token : undefined, this.#clock.now());
       if (number === undefined) return false;
       this.#deleteNumber(draft, number);
     }

@@ -48,6 +48,7 @@ import { type Awaitable, andThen, forEachSequentially } from './awaitable.ts';
 import { envelopeOf, eventIdOf, type ReceivedBatch, toOwnLetter } from './batch.ts';
 import { type DeadLetterStore, internalTypePattern } from './deadLetters.ts';
 import { DelayedCommit, isRefusedWrite } from './delayedCommit.ts';
+import { isAbsentOrInitial } from './earlyEvents.ts';
 import { type Failure, failureOf, isStoredReason } from './failedEvents.ts';
 import { commitWaiterOf, type Operation, runOperation, settleOperation } from './operation.ts';
 import { PoisonGuard } from './poisonGuard.ts';
@@ -294,7 +295,8 @@ export class Activation<R extends Runner> {
     await this.#executeIfSpace(({ record }) => {
       for (const letter of letters) record.heldFailures.commit(letter);
     });
-    if (letters.some(({ eviction }) => eviction === undefined)) await host.deadLetters.addOrThrow(token, key, letters);
+    if (letters.some(({ eviction }) => eviction === undefined || eviction === 'early'))
+      await host.deadLetters.addOrThrow(token, key, letters);
     else await host.deadLetters.add(token, key, letters);
     await this.#executeIfSpace(({ record }) => {
       for (const letter of letters) record.heldFailures.release(letter.id);
@@ -563,7 +565,11 @@ export class Activation<R extends Runner> {
     failures: Failure[],
   ): EventOutcome | undefined {
     const { host } = this.#options;
-    const failure = failureOf(host.definition, batch, index, result);
+    const mayBeEarly = result.outcome.type === 'ignored' && batch.origins !== undefined && batch.isPlainSend !== true;
+    const isEarly = mayBeEarly && isAbsentOrInitial(record, host.definition.machine);
+    const failure = failureOf(host.definition, batch, index, result, isEarly);
+    // An early event has had no effect, so it is dispatched again, and may then be handled.
+    if (failure?.eviction === 'early' && record.letters.isFull) return undefined;
     if (failure !== undefined && failure.eviction === undefined && record.letters.isFull) {
       record.heldFailures.hold(failure);
       return undefined;

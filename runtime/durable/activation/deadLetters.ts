@@ -162,7 +162,7 @@ export class DeadLetterStore implements StoredDeadLetters {
     if (letters.length === 0) return [];
     const options = { clock: this.#world.clock, withinMs: storeTimeoutMs, isTransient };
     const { refused, evictedCount } = await retry(() => this.#storage.add(token, letters), options);
-    const waiting = refused.filter(({ data }) => evictionOf(data) === undefined);
+    const waiting = refused.filter(({ data }) => evictionOf(data, this.#world.clock.now()) === undefined);
     const droppedCount = refused.length - waiting.length;
     for (let count = evictedCount + droppedCount; count > 0; count--) this.reportEvicted();
     return waiting;
@@ -255,7 +255,7 @@ const decodeDeadLetter = ({
   // outside, whatever its type.
   const isInternal = wasInternal ?? (letter.reason !== 'invalid' && internalTypePattern.test(event.type));
   const decoded = { number, ...letter, ...(isInternal && { isInternal }), event: decodeValue(event) as AnyEventObject };
-  const resent = { originalId, receiver, input, wasIgnored: eviction === 'first' };
+  const resent = { originalId, receiver, input, wasIgnored: eviction === 'first' || eviction === 'early' };
   // These fields are not enumerable, so that they stay out of replies to operators.
   return Object.defineProperties(decoded, {
     eventId: { value: eventId },

@@ -6,7 +6,8 @@
  * |---|---|---|
  * | failed, and its caller is told | if it reached the actor | allowed |
  * | failed, and came from an outbox, an inbox or the actor itself | always | never |
- * | came from an outbox, and the current or final state ignores it | always | first |
+ * | came from an outbox, and was ignored by an actor that is absent or in its initial state | always | first, after a day |
+ * | came from an outbox, and another state ignores it | always | first |
  */
 import type { AnyEventObject, AnyStateMachine } from 'xstate';
 import type { AnyDefinition } from '../../core/definition/define.ts';
@@ -43,19 +44,23 @@ export interface Failure extends FailedEvent {
 }
 
 /** Returns the dead letter of an outbox event that its receiver has ignored. */
-const ignoredEventOf = ({ machine }: AnyDefinition, event: AnyEventObject, id: string): Failure => {
-  const letter = { event, id, reason: 'invalid', eviction: 'first' } as const;
+const ignoredEventOf = ({ machine }: AnyDefinition, event: AnyEventObject, id: string, isEarly: boolean): Failure => {
+  const letter = { event, id, reason: 'invalid', eviction: isEarly ? 'early' : 'first' } as const;
   if (hasEventType(machine, event.type))
     return { ...letter, error: 'the actor ignored this event, because no transition accepted it', isExpected: true };
   return { ...letter, error: 'the machine that received this event does not know its type' };
 };
 
-/** Returns the dead letter of one event of a batch, or undefined if the event needs none. */
+/**
+ * Returns the dead letter of one event of a batch, or undefined if the event needs none.
+ * @param isEarly whether the event was ignored by an actor that may not be ready for it yet (earlyEvents.ts)
+ */
 export const failureOf = (
   definition: AnyDefinition,
   batch: Batch,
   index: number,
   result: DispatchResult,
+  isEarly = false,
 ): Failure | undefined => {
   const { outcome } = result;
   const { resent, input } = batch;
@@ -76,8 +81,8 @@ export const failureOf = (
   // A dead letter that was moved into a singleton's inbox has been deleted, so it has to be stored again.
   if (isResent)
     return resent?.wasIgnored === true
-      ? { ...letter, ...ignoredEventOf(definition, event, id) }
+      ? { ...letter, ...ignoredEventOf(definition, event, id, isEarly) }
       : { ...letter, reason: 'invalid', error: 'the actor ignored this event when it was resent' };
-  const ignored = ignoredEventOf(definition, event, id);
+  const ignored = ignoredEventOf(definition, event, id, isEarly);
   return batch.isPlainSend === true && ignored.isExpected === true ? undefined : ignored;
 };

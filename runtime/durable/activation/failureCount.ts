@@ -3,7 +3,7 @@
  * are left out, because that may be its purpose. Only a letter's content tells the two apart, so each is read once.
  */
 import type { DeadLetterLog } from '../../../storage/actorStorage.ts';
-import { evictionOf } from '../../../storage/deadLetterEviction.ts';
+import { isIgnoredEvent } from '../../../storage/deadLetterEviction.ts';
 
 export class FailureCount {
   readonly #log: DeadLetterLog;
@@ -55,7 +55,7 @@ export class FailureCount {
       letter = await this.#log.next(lastNumber)
     ) {
       lastNumber = letter.number;
-      if (evictionOf(letter.data) === 'first') this.#hasSeenIgnored = true;
+      if (isIgnoredEvent(letter.data)) this.#hasSeenIgnored = true;
       else numbers.push(lastNumber);
     }
     this.#lastNumber = lastNumber;

@@ -46,12 +46,12 @@ interface Letter extends NewDeadLetter {
   readonly source?: string | undefined;
 }
 
-const toLetter = ({ id, data }: NewDeadLetter, phase: Letter['phase'], source?: string): Letter => ({
+const toLetter = ({ id, data }: NewDeadLetter, phase: Letter['phase'], clock: Clock, source?: string): Letter => ({
   id,
   data,
   phase,
   source,
-  isEvictable: evictionOf(data) !== undefined,
+  isEvictable: evictionOf(data, clock.now()) !== undefined,
 });
 
 const sumBytes = (letters: readonly Letter[]): number => letters.reduce((sum, { data }) => sum + data.length, 0);
@@ -76,7 +76,7 @@ export class UnstoredLetters {
   constructor(options: UnstoredLettersOptions, stored: StoreValue | undefined) {
     this.#options = options;
     this.#letters = ((stored ?? []) as readonly StoredLetter[]).map(([id, data]) =>
-      toLetter({ id, data }, 'committed'),
+      toLetter({ id, data }, 'committed', options.clock),
     );
     this.#isDelayed = !this.isEmpty;
   }
@@ -132,7 +132,7 @@ export class UnstoredLetters {
   /** Adds a letter to the next commit. @param source the task or timer that has failed, if it was one */
   add(newLetter: NewDeadLetter, source?: string): void {
     if (this.#isClosed) return;
-    const letter = toLetter(newLetter, 'new', source);
+    const letter = toLetter(newLetter, 'new', this.#options.clock, source);
     if (letter.isEvictable && this.#isDelayed && this.bytes > backlogBytesMax) {
       this.#options.onDropped(newLetter);
       return;
@@ -147,7 +147,7 @@ export class UnstoredLetters {
    * lost and the work then succeeds, the machine refuses the resent letter, because it is no longer waiting for it.
    */
   addAhead(letter: NewDeadLetter): void {
-    this.#letters = [...this.#letters, toLetter(letter, 'ahead')];
+    this.#letters = [...this.#letters, toLetter(letter, 'ahead', this.#options.clock)];
     this.flush();
   }
 
@@ -221,7 +221,7 @@ export class UnstoredLetters {
   #retryLater(error: unknown): void {
     if (this.#isClosed) return;
     this.#isDelayed = true;
-    if (this.#letters.some(({ data }) => evictionOf(data) !== 'first'))
+    if (this.#letters.some(({ data }) => evictionOf(data, this.#options.clock.now()) !== 'first'))
       this.#wait ??= this.#options.waits.begin(`dead letters cannot be stored: ${errorText(error)}`);
     this.#scheduleAttempt();
   }

@@ -95,7 +95,7 @@ export class LocalSingleton implements ChildHandle {
       isHeld: true,
       followsCrash: false,
     };
-    const deadLetters = new DeadLetterStore(new LocalDeadLetterLog(store, name), world, definition.name);
+    const deadLetters = new DeadLetterStore(new LocalDeadLetterLog(store, name, world.clock), world, definition.name);
     this.deadLetters = {
       letters: deadLetters,
       definition,

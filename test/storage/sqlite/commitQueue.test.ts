@@ -2,6 +2,7 @@
 import { rmSync } from 'node:fs';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, test, vi } from 'vitest';
+import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
 import { LocalDeadLetterLog } from '../../../storage/embedded/deadLetterLog.ts';
 import { createMemoryStore } from '../../../storage/memory/store.ts';
@@ -146,7 +147,7 @@ test.each([1, 2, 3])(
     const below = (limit: number): number => Math.floor(limit * random.fraction());
     const { store, commitQueue, setDiskSlow } = openQueuedStore(undefined, { bytesMax });
     const model = createMemoryStore();
-    const logs = [store, model].map((target) => new LocalDeadLetterLog(target, 'order'));
+    const logs = [store, model].map((target) => new LocalDeadLetterLog(target, 'order', createVirtualClock()));
     const results: Promise<unknown[]>[] = [];
     setDiskSlow(true);
     for (let step = 0; step < 300; step++) {

@@ -6,6 +6,7 @@ import { failureOf } from '../../../../runtime/durable/activation/failedEvents.t
 import { expandOutcome } from '../../../../runtime/durable/activation/outcomes.ts';
 import { EvictionCandidates } from '../../../../storage/deadLetterEviction.ts';
 
+const dayMs = 86_400_000;
 const definition = { name: 'order', machine: createMachine({ on: { pay: {} } }) };
 const fromCaller = { sender: 'process', number: 1, events: [{ type: 'pay' }] };
 const batches = { 'a caller': fromCaller, 'an outbox': { ...fromCaller, origins: [{ from: 'cart', number: 1 }] } };
@@ -25,8 +26,9 @@ test.each([
 });
 
 test.each([
-  ['the only copy of an event', {}, undefined, [3, 5, 2]],
-  ['an ignored event', { eviction: 'first' }, undefined, [3, 5]],
+  ['the only copy of an event', {}, undefined, [3, 5, 6, 2]],
+  ['an ignored event', { eviction: 'first' }, undefined, [3, 5, 6]],
+  ['an early event', { eviction: 'early', atMs: 1 }, undefined, [3, 5, 6, 2]],
   ['a letter for an actor at its own limit', {}, 'a', [3, 2]],
 ])('%s displaces only the letters that matter less', (_, newLetter, actor, expected) => {
   const candidates = new EvictionCandidates();
@@ -35,6 +37,8 @@ test.each([
   candidates.add(3, 'a', encode({ eviction: 'first' }));
   candidates.add(4, 'a', Uint8Array.of(0xb9));
   candidates.add(5, 'b', encode({ eviction: 'first' }));
-  const evicted = Array.from({ length: 5 }, () => candidates.take(encode(newLetter), actor));
+  candidates.add(6, 'b', encode({ eviction: 'early', atMs: 0 }));
+  candidates.add(7, 'b', encode({ eviction: 'early', atMs: 1 }));
+  const evicted = Array.from({ length: 7 }, () => candidates.take(encode(newLetter), actor, dayMs));
   expect(evicted.filter((number) => number !== undefined)).toEqual(expected);
 });

@@ -29,9 +29,9 @@ const deploy = (storage: StorageKind, kind: 'keyed' | 'singleton' = 'keyed') => 
     durable: { version: 1 },
     machine: setup({}).createMachine({
       context: ({ input }: { input?: { owner?: string } }) => ({ ids: [], ballast: '', owner: input?.owner ?? '' }),
-      initial: 'open',
-      on: { book: { actions: book } },
-      states: { open: {}, closed: { on: { reopen: 'open' } } },
+      initial: 'new',
+      on: { book: { target: '.open', actions: book } },
+      states: { new: {}, open: {}, closed: { on: { reopen: 'open' } } },
     } as never),
     replies: { book: ({ context }: { context: { ids: string[] } }) => context.ids.length },
   } as never);
@@ -86,6 +86,7 @@ describe.each(storageKinds)('on %s', { tags: 'slow' }, (storage) => {
     limitLettersPerActor(3);
     const { start, settle } = deploy(storage);
     const { ref, pass, letterIds, logged } = await start();
+    await settle(ref.send({ type: 'book', id: 'first' }));
     await settle(wasHandled(ref.send(bad('told'))));
     await pass([bad('outbox 1'), { type: 'reopen', id: 'ignored 1' }]);
     expect(logged('dead_letters_evicted')).toEqual([]);
@@ -131,15 +132,15 @@ describe.each(storageKinds)('on %s', { tags: 'slow' }, (storage) => {
       expect(resentIds).toEqual(ids);
     });
 
-    test('is never blocked by ignored events', async () => {
+    test('is never blocked by events that it ignores after its initial state', async () => {
       limitLettersPerActor(1);
       const { start, clock } = deploy(storage, kind);
       const { pass, context, logged } = await start();
-      await pass([bad('1')]);
+      await pass([{ type: 'book', id: '0' }, bad('1')]);
       const ignored = Array.from({ length: 8 }, () => ({ type: 'reopen', padding: 'p'.repeat(60_000) }));
       await pass([...ignored, { type: 'book', id: '2' }]);
       await clock.advance(20_000);
-      expect([(await context()).ids, logged('events_waiting')]).toEqual([['2'], []]);
+      expect([(await context()).ids, logged('events_waiting')]).toEqual([['0', '2'], []]);
     });
 
     test('stores a dead letter that does not fit into its record', async () => {

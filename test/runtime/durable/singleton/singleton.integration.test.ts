@@ -85,7 +85,7 @@ describe("an event that the actor's thread has not handled is left for the next 
       },
       hooks: { started: ignore, exited: ignore, undelivered: ({ type }) => void undelivered.push(type) },
       ownership: { clock, processId: 'one', hasDied: () => false, isHeld: true, followsCrash: false },
-      deadLetters: new DeadLetterStore(new LocalDeadLetterLog(world.store, 'mayfly'), world, 'mayfly'),
+      deadLetters: new DeadLetterStore(new LocalDeadLetterLog(world.store, 'mayfly', world.clock), world, 'mayfly'),
       backoff: undefined,
       mayFollowDeath: false,
       read: () => ({ key: 'mayfly', entries: {}, senders: {} }),
