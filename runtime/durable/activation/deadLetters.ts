@@ -65,6 +65,7 @@ const deadLetterSchema = z.object({
   originalId: z.string().optional(),
   receiver: z.array(z.string()).optional(),
   input: z.unknown().optional(),
+  life: z.number().optional(),
   eviction: z.string().optional(),
 });
 
@@ -128,7 +129,7 @@ export class DeadLetterStore implements StoredDeadLetters {
     const { clock, jetStream, log } = this.#world;
     const limit = Math.min(recordBytesMax, (jetStream?.maxPayload ?? Number.POSITIVE_INFINITY) - envelopeBytesMax);
     return letters.map(({ id, event, reason, error, stack, isInternal = false, eviction, ...resent }) => {
-      const { originalId, receiver, input, thrown } = resent;
+      const { originalId, receiver, input, life, thrown } = resent;
       const letter = {
         atMs: clock.now(),
         key,
@@ -138,6 +139,7 @@ export class DeadLetterStore implements StoredDeadLetters {
         ...(eviction !== undefined && { eviction }),
         ...(originalId !== undefined && { originalId }),
         ...(receiver !== undefined && { receiver }),
+        ...(life !== undefined && { life }),
         event: encodeEvent(withStorableError(event), limit, log),
         ...(error !== undefined && { error: error.slice(0, errorLengthMax) }),
       };
@@ -249,13 +251,23 @@ const decodeDeadLetter = ({
   readonly data: Uint8Array;
 }): StoredDeadLetter => {
   const stored = deadLetterSchema.parse(decodeCborKeepingBigints(data));
-  const { event, isInternal: wasInternal, eventId, originalId = eventId, receiver, input, eviction, ...rest } = stored;
+  const {
+    event,
+    isInternal: wasInternal,
+    eventId,
+    originalId = eventId,
+    receiver,
+    input,
+    life,
+    eviction,
+    ...rest
+  } = stored;
   const { thrown, ...letter } = rest as Omit<StoredDeadLetter, 'number' | 'event'>;
   // Releases up to 0.5 did not store `isInternal`, so infer it from the event type. An invalid event always came from
   // outside, whatever its type.
   const isInternal = wasInternal ?? (letter.reason !== 'invalid' && internalTypePattern.test(event.type));
   const decoded = { number, ...letter, ...(isInternal && { isInternal }), event: decodeValue(event) as AnyEventObject };
-  const resent = { originalId, receiver, input, wasIgnored: eviction === 'first' || eviction === 'early' };
+  const resent = { originalId, receiver, input, life, wasIgnored: eviction === 'first' || eviction === 'early' };
   // These fields are not enumerable, so that they stay out of replies to operators.
   return Object.defineProperties(decoded, {
     eventId: { value: eventId },
