@@ -5,6 +5,7 @@
  *
  * It also derives the tokens of pages, which hold rarely changing parts of a record and are stored like records.
  */
+import { crc32 } from 'node:zlib';
 import type { Partition, RecordChange } from './actorStorage.ts';
 
 /** Splits a subject or store key at its dots, but keeps the final token in one piece even if it contains dots. */
@@ -21,8 +22,22 @@ export const splitKeepingTokenIntact = (text: string): string[] => {
  */
 const pageTokenPrefix = '=p';
 
-/** Returns the token under which one of an actor's pages is stored like a record. The slot is one digit. */
-export const pageToken = (token: string, slot: number): string => `${pageTokenPrefix}${slot}${token}`;
+/** The bits of a token's CRC-32 that are its hash slot (distributed/layout.ts). */
+const hashSlotMask = 0b11111;
+
+/**
+ * Returns the token under which one of an actor's pages is stored like a record. Release 0.11 derives a page's shard
+ * from all that follows the prefix and one character. A slot above 9 is therefore appended instead, with two check
+ * digits that preserve the actor's hash slot.
+ */
+export const pageToken = (token: string, slot: number): string => {
+  if (slot <= 9) return `${pageTokenPrefix}${slot}${token}`;
+  const checksum = crc32(token);
+  for (let check = 0; ; check++) {
+    const rest = `${token}~${slot}${String(check).padStart(2, '0')}`;
+    if (((crc32(rest) ^ checksum) & hashSlotMask) === 0) return `${pageTokenPrefix}x${rest}`;
+  }
+};
 
 /**
  * Whether an actor's record can have pages. It cannot if its token contains dots, because `splitKeepingTokenIntact` would split
@@ -33,7 +48,7 @@ export const canHavePages = ({ hasPages }: Partition, token: string): boolean =>
 
 export const isPageToken = (token: string): boolean => token.startsWith(pageTokenPrefix);
 
-/** Returns the token of the actor that a page belongs to. Any other token is returned unchanged. */
+/** Returns a token with the hash slot of the actor that a page belongs to. Any other token is returned unchanged. */
 export const recordTokenOf = (token: string): string =>
   isPageToken(token) ? token.slice(pageTokenPrefix.length + 1) : token;
 

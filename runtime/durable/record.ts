@@ -7,6 +7,7 @@ import { decodeCborKeepingBigints, encodeCbor } from '../../bus/codec.ts';
 import { utf8 } from '../../protocol/bytes.ts';
 import { sha256 } from '../../protocol/crypto.ts';
 import { IsochronError } from '../../protocol/errors.ts';
+import type { PageChanges } from '../../storage/actorStorage.ts';
 import { encodePlain } from '../../storage/cborWriter.ts';
 import { shortLivedSlabs } from '../../storage/slabs.ts';
 import { StateTooLargeError } from '../core/errors.ts';
@@ -198,6 +199,8 @@ const tableGrowthBytesMax = 24_000;
 
 /** The space in a message for its headers and for the framing of a record. */
 const framingBytes = 2_048;
+/** The space in a message for a page's token, which is also in a header. */
+const pageFramingBytes = 300;
 const defaultMaxPayload = 2 ** 20;
 
 /** Returns the size limit of a record, which is lower than usual on a server with a small `max_payload`. */
@@ -206,9 +209,17 @@ export const recordLimitOf = ({ jetStream }: Pick<World, 'jetStream'>, defaultLi
   return maxPayload >= defaultMaxPayload ? defaultLimit : Math.min(defaultLimit, maxPayload - framingBytes);
 };
 
-/** Returns the size limit of a keyed actor's commit. */
-export const commitLimitOf = (world: Pick<World, 'jetStream'>): number =>
-  recordLimitOf(world, recordBytesMax + tableGrowthBytesMax);
+/**
+ * Returns the size limit of the record in a keyed actor's commit.
+ * @param pagedBytes the size of the stored pages that count towards the record
+ * @param pages the pages that share the commit's message
+ */
+export const commitLimitOf = (world: Pick<World, 'jetStream'>, pagedBytes = 0, pages?: PageChanges): number => {
+  const limit = recordLimitOf(world, recordBytesMax + tableGrowthBytesMax) - pagedBytes;
+  if (pages === undefined) return limit;
+  const writtenBytes = [...pages.values()].reduce((sum, page) => sum + (page ? page.length + pageFramingBytes : 0), 0);
+  return Math.min(limit, recordLimitOf(world, defaultMaxPayload - framingBytes) - writtenBytes);
+};
 
 /** One value, such as an event or a reply, exceeds its limit. A whole record gets a `StateTooLargeError`. */
 export class RecordTooLargeError extends IsochronError {

@@ -389,6 +389,7 @@ export class Activation<R extends Runner> {
   /** Runs the operations that share a commit, in order. Their callers get the results only after that commit. */
   #runRound(runner: R, round: readonly Operation<R>[]): Awaitable<void> {
     runner.expireIfDue?.();
+    runner.record.expireRequests();
     return forEachSequentially(round, (operation) =>
       andThen(this.#whenActive(), () => runOperation(operation, runner)),
     );
@@ -475,6 +476,12 @@ export class Activation<R extends Runner> {
       const outcome = isReused ? failed('invalid') : (storedOutcomes[0] ?? ignored);
       if (sequence !== undefined) record.batches.addRequest(sequence, outcome, record.findResults(batch)[0]?.reply);
       return storedOutcomes;
+    }
+    if (batch.role.isRequest && !record.admitRequest(batch)) {
+      const isStored = batch.role.isStoredLetter;
+      for (const event of batch.events)
+        this.#options.host.reportUndelivered({ event, reason: 'overflow', isStored }, record.key);
+      return [failed('overflow')];
     }
     if (batch.role.isStoredLetter) record.letters.retrySoon();
     const { tracing } = this.#options.host.world;
@@ -611,14 +618,15 @@ export class Activation<R extends Runner> {
   }
 
   /**
-   * Returns when the actor must next be activated: at once if it has events to deliver, and otherwise for its machine
-   * or to delete its remnant.
+   * Returns when the actor must next be activated: at once if it has events to deliver, and otherwise for its machine,
+   * or to delete its remnant or its archived requests.
    */
   dueMsOf({ record, dueMs }: R): number | undefined {
     if (record.unreadableReason !== undefined) return undefined;
     if (record.hasUndelivered) return 0;
-    if (dueMs !== undefined || !record.isRemnant || record.crashMarks.hasSuspects) return dueMs;
-    return this.#options.ownership.clock.now() + record.evidenceNeededForMs;
+    if (dueMs !== undefined || !record.isRemnant || record.crashMarks.hasSuspects)
+      return record.withRequestExpiry(dueMs);
+    return record.withRequestExpiry(this.#options.ownership.clock.now() + record.evidenceNeededForMs);
   }
 
   /**

@@ -13,7 +13,7 @@ import { decodeEntry, encodeValidEntry } from '../../../storage/entries.ts';
 import { shortLivedSlabs } from '../../../storage/slabs.ts';
 import type { StoreValue } from '../../../storage/store.ts';
 import { hasLifeEnded, type Life, unnumberedLife } from '../../core/machine/life.ts';
-import { type EventOutcome, handled, ignored, isHandled } from '../../core/messaging/envelope.ts';
+import { type EventOutcome, failed, handled, ignored, isHandled } from '../../core/messaging/envelope.ts';
 import type { EventResult } from '../../core/messaging/keyedActors.ts';
 import { deferredEventsSuffix } from '../../core/state/durable.ts';
 import type { KeyedRecord, RecordSnapshot } from '../record.ts';
@@ -29,7 +29,6 @@ import { Outbox, type OutboxOptions } from './outbox.ts';
 import { compactOutcome, expandOutcome } from './outcomes.ts';
 import { CrashMarks, crashMarksSuffix } from './quarantine.ts';
 import { RecentBatches, type SenderStatus } from './recentBatches.ts';
-import { RequestTable } from './requests/requestTable.ts';
 import { type PageStorage, StoredRequests } from './requests/storedRequests.ts';
 import { evidenceClockOf } from './retryWindow.ts';
 import { UnstoredLetters, type UnstoredLettersOptions, unstoredLettersSuffix } from './unstoredLetters.ts';
@@ -181,7 +180,8 @@ export class ActorRecord {
     const emitted = takeEntry(emittedEventsKeySuffix);
     if (predecessor !== undefined) this.#deduplicationTable = predecessor.#deduplicationTable;
     else if (origins !== undefined) this.#deduplicationTable = new DeduplicationTable(origins, settledOriginsMax);
-    this.requests = predecessor?.requests ?? new StoredRequests(options.pages, takeEntry);
+    this.requests =
+      predecessor?.requests ?? new StoredRequests(options.pages, evidenceClockOf(options.ownership), takeEntry);
     if (predecessor !== undefined) this.#emittedLog = predecessor.#emittedLog;
     else if (emitted !== undefined) this.#emittedLog = new EmittedEventLog(options.ownership.clock, emitted);
     this.history = options.openHistory?.(takeEntry(historySuffix));
@@ -241,7 +241,7 @@ export class ActorRecord {
    * this activation, or a retry and the resent dead letter could both take effect.
    */
   get hasOnlyFailedRequests(): boolean {
-    return !this.exists && this.requests.table?.hasFailures === true;
+    return !this.exists && this.requests.mayHaveFailures;
   }
 
   /** Whether the actor does not exist, and its dead letters need the record. */
@@ -318,9 +318,8 @@ export class ActorRecord {
     const outcomes = this.batches.findOutcomes(sender, number);
     if (outcomes !== undefined || !role.isRequest) return outcomes;
     const { originalRequest } = role;
-    const { table } = this.requests;
-    if (originalRequest !== undefined && table?.outcomeOf(originalRequest) === true) return [handled];
-    const stored = table?.outcomeOf(sender);
+    if (originalRequest !== undefined && this.requests.outcomeOf(originalRequest) === true) return [handled];
+    const stored = this.requests.outcomeOf(sender);
     const outcome =
       stored === undefined ? sequence && this.batches.findRequest(sequence)?.outcome : expandOutcome(stored);
     return outcome === undefined ? undefined : [outcome];
@@ -333,13 +332,13 @@ export class ActorRecord {
 
   #findStoredReplies({ sender, sequence, role }: ReceivedBatch): readonly EventResult[] {
     if (!role.isRequest) return this.batches.findStoredResults(sender);
-    const { reply } = this.requests.table?.detailsOf(sender) ?? {};
+    const { reply } = this.requests.detailsOf(sender);
     return [{ reply: reply?.length ? reply : ((sequence && this.batches.findRequest(sequence)?.reply) ?? reply) }];
   }
 
   /** Whether this request id was already used for an event with a different fingerprint. */
   isRequestIdReused(sender: string, fingerprint: number): boolean {
-    const storedFingerprint = this.requests.table?.detailsOf(sender).fingerprint;
+    const storedFingerprint = this.requests.detailsOf(sender).fingerprint;
     return storedFingerprint !== undefined && storedFingerprint !== fingerprint;
   }
 
@@ -374,6 +373,28 @@ export class ActorRecord {
     this.history = this.#options.openHistory?.(undefined);
   }
 
+  /**
+   * Whether a new request with an id can be remembered. The id of a refused request stays free for a later attempt, but
+   * the refusal is committed for its sending process, so that a delayed copy of this attempt is not handled.
+   */
+  admitRequest({ sequence }: Batch): boolean {
+    if (this.requests.admits((bytes) => this.store.hasSpace(bytes))) return true;
+    if (sequence !== undefined) this.batches.addRequest(sequence, failed('overflow'), undefined);
+    this.#isChanged = true;
+    return false;
+  }
+
+  /** Makes the next commit delete the archived requests that have reached their minimum age. */
+  expireRequests(): void {
+    if (this.requests.archive?.expire() === true) this.#isChanged = true;
+  }
+
+  /** Returns the earlier of a due time and the time at which the archived requests can be deleted. */
+  withRequestExpiry(dueMs: number | undefined): number | undefined {
+    const expiresAtMs = this.requests.archive?.expiresAtMs;
+    return expiresAtMs === undefined ? dueMs : Math.min(expiresAtMs, dueMs ?? expiresAtMs);
+  }
+
   /** Remembers the outcomes of a batch, so that a retry gets them without being dispatched again. */
   recordBatch(batch: ReceivedBatch, outcomes: readonly EventOutcome[], results?: readonly EventResult[]): void {
     const { sender, number, role } = batch;
@@ -386,13 +407,12 @@ export class ActorRecord {
       this.#isChanged = true;
     }
     if (!role.isRequest) return;
-    this.requests.table ??= new RequestTable();
-    const { table } = this.requests;
     const [outcome = ignored] = outcomes;
     // A resent request is recorded under its own id, so that a retry by its caller gets this outcome and reply.
     const { originalRequest } = role;
-    const { fingerprint } = originalRequest === undefined ? batch : table.detailsOf(originalRequest);
-    table.add(originalRequest ?? sender, compactOutcome(outcome), { fingerprint, reply: results?.[0]?.reply });
+    const { fingerprint } = originalRequest === undefined ? batch : this.requests.detailsOf(originalRequest);
+    const details = { fingerprint, reply: results?.[0]?.reply };
+    this.requests.add(originalRequest ?? sender, compactOutcome(outcome), details, this.exists);
     const hasFailed = outcome.type === 'failed' && isStoredReason(outcome.reason);
     this.#hasEvidence ||= hasFailed;
     // Commit even a refused request, so that its retry gets the same outcome.

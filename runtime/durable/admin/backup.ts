@@ -3,7 +3,8 @@
  *
  * Format: JSON lines. The header `{format: 'isochron-actors', version: 2, madeAtMs}` is followed by one line `{kind,
  * actor, name, data, dueMs}` for each item, with `data` in base64, and by the trailer `{end: <number of items>}`. The
- * format is the same for SQLite and NATS, so a backup of one can be restored into the other.
+ * format is the same for SQLite and NATS, so a backup of one can be restored into the other. A record's line may have
+ * `pages`, a list of `[slot, data]` with its archived request ids, which release 0.11 ignores.
  *
  * Shard counts and the entries of `world.store` follow in an appendix. The trailer then has `continues: true`, and the
  * appendix ends with a trailer of its own.
@@ -33,7 +34,7 @@ const version = 2;
 /** Lines are buffered up to this many characters. */
 const writeBufferChars = 1_000_000;
 
-/** A valid line has less than 2 MB, because no stored item exceeds about 1 MB. */
+/** A valid line has less than 7.6 MB, because a record has about 1 MB at most, and its pages 4.6 MB. */
 const lineBytesMax = 8_000_000;
 
 const appendixKinds = ['shards', 'store', 'entry'] as const;
@@ -49,6 +50,7 @@ const itemSchema = z.object({
   actor: z.string(),
   name: z.string(),
   data: z.string(),
+  pages: z.array(z.tuple([z.int().nonnegative(), z.base64().transform((text) => fromBase64(text))])).optional(),
   damage: z.string().optional(),
   // Releases up to 0.5 could store a due time that is not finite, which JSON turns into null.
   dueMs: z
@@ -131,7 +133,8 @@ export const writeActorBackup = async (
       itemCount++;
       if (isCountedActor(item)) actorCount++;
       contentRank = Math.max(contentRank, contentRankOf(item));
-      text += `${JSON.stringify({ ...item, data: toBase64(item.data) })}\n`;
+      const pages = item.pages?.map(([slot, page]) => [slot, toBase64(page)]);
+      text += `${JSON.stringify({ ...item, data: toBase64(item.data), pages })}\n`;
       if (text.length < writeBufferChars) continue;
       hash.update(utf8(text));
       await handle.writeFile(text);

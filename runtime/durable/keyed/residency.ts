@@ -82,8 +82,9 @@ export class Residency implements Evictable {
   /** Called whenever the activation has finished its queued work. */
   onSettled(): void {
     const { budget, settings } = this.#host;
-    const pagedBytes = this.#actor.activation.runner?.record.requests.pagedBytes ?? 0;
-    const bytes = actorBytes + this.#objectBytes + heapBytesPerStoredByte * (this.#storedBytes + pagedBytes);
+    const requests = this.#actor.activation.runner?.record.requests;
+    const recordBytes = heapBytesPerStoredByte * (this.#storedBytes + (requests?.pagedBytes ?? 0));
+    const bytes = actorBytes + this.#objectBytes + recordBytes + (requests?.archive?.loadedBytes ?? 0);
     budget.use(this, bytes - this.#countedBytes);
     this.#countedBytes = bytes;
     if (!this.#hasCaller && settings.idleMs > uncalledActorIdleMaxMs) this.#checkIdleAfter(uncalledActorIdleMaxMs);
@@ -182,7 +183,9 @@ export class Residency implements Evictable {
     if (this.#mustDeliver) {
       const retryAtMs = this.#clock.now() + this.#host.nextLetterRetryMs();
       this.#actor.onPassivated(Math.min(retryAtMs, timerAtMs ?? retryAtMs));
-    } else this.#actor.onPassivated(isQueued ? undefined : (timerAtMs ?? (machine && activation.dueMsOf(machine))));
+    } else if (isQueued || machine === undefined) this.#actor.onPassivated(undefined);
+    else if (timerAtMs === undefined) this.#actor.onPassivated(activation.dueMsOf(machine));
+    else this.#actor.onPassivated(machine.record.withRequestExpiry(timerAtMs));
   }
 
   /** An evicted actor is neither preloaded for an imminent timer, nor does it skip the rest of a restart backoff. */

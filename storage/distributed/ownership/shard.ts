@@ -67,7 +67,7 @@ export class Shard implements Partition {
   /** A scan that finds nothing reads no message, and it also repairs an index that has turned out to be damaged. */
   readonly hasUnreadDueTimes = true;
   /** Whether the rarely changing parts of a record (pages) may be stored separately. */
-  readonly hasPages: boolean;
+  readonly hasPages = true;
   readonly hashSlotCount: number;
   readonly number: number;
   readonly processId: string;
@@ -97,8 +97,6 @@ export class Shard implements Partition {
   private constructor(claim: ClaimOptions, store: LogShard) {
     const { number, clock, processId } = claim;
     this.number = number;
-    // Release 0.10 reads no pages in the commit log of release 0.5, which has no stored shard count.
-    this.hasPages = claim.address.storedShardCount !== undefined;
     this.hashSlotCount = slotsPerShard(claim.address);
     this.processId = processId;
     this.clock = clock;

@@ -9,5 +9,5 @@ export const requestLimits = {
   /** A request is remembered for at least this long, which outlasts the retries of a client. */
   ageMinMs: 120_000,
   /** An actor that has to remember this many requests refuses new ones. It is a multiple of `rows`. */
-  ids: 250_000,
+  ids: 200_000,
 } as const;

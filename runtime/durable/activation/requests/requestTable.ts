@@ -85,6 +85,10 @@ const parseSender = (sender: string): Readonly<typeof lastParsedSender> => {
 
 const scratchRow = Buffer.alloc(rowBytes);
 
+/** A power of two that leaves the index of a full table half empty. */
+const bucketCount = 2_048;
+const firstBucketOf = (bytes: Uint8Array, offset: number): number => readNumber(bytes, offset, 2) % bucketCount;
+
 export class RequestTable {
   readonly #rowQueue = new PagedQueue(rowSlots);
   /** The concatenated replies of the newest requests. The first one may be incomplete. */
@@ -93,6 +97,26 @@ export class RequestTable {
   #rows = this.#rowQueue.bytes;
   /** The total length of the replies of all rows, including those that are no longer stored. */
   #replyBytes = 0;
+  /**
+   * For archived rows, a hash table with linear probing, because an actor has too many of them to scan. A bucket holds
+   * the offset at which a row ends, or 0.
+   */
+  #index: Uint16Array | undefined;
+
+  /** Returns a table for looking up archived rows (requestArchive.ts). Their replies count as expired. */
+  static ofArchivedRows(rows: Uint8Array): RequestTable {
+    const index = new Uint16Array(bucketCount);
+    // The newest rows go first, so that a search finds them first.
+    for (let end = rows.length; end > 0; end -= rowBytes) {
+      let bucket = firstBucketOf(rows, end - rowBytes);
+      while (index[bucket] !== 0) bucket = (bucket + 1) % bucketCount;
+      index[bucket] = end;
+    }
+    const table = new RequestTable();
+    table.#rows = rows;
+    table.#index = index;
+    return table;
+  }
 
   constructor(stored?: InlineTable) {
     if (stored === undefined) return;
@@ -117,6 +141,20 @@ export class RequestTable {
   #onLoaded(): void {
     this.#rows = this.#rowQueue.bytes;
     this.#replyBytes = this.#sumReplyBytesFrom(0);
+  }
+
+  get rows(): Uint8Array {
+    return this.#rows;
+  }
+
+  /** Whether the next request evicts the oldest row. */
+  get isFull(): boolean {
+    return this.#rows.length >= requestLimits.rows * rowBytes;
+  }
+
+  includesRow(row: Uint8Array): boolean {
+    const { buffer, byteOffset, length } = this.#rows;
+    return row.length > 0 && Buffer.from(buffer, byteOffset, length).indexOf(row) >= 0;
   }
 
   /** Returns true if the request was handled, false if it was refused, its dead-letter reason, or undefined if new. */
@@ -159,7 +197,7 @@ export class RequestTable {
     scratchRow.writeUIntBE(fingerprint, fingerprintOffset, fingerprintBytes);
     scratchRow.writeUIntBE(reply?.length ?? 0, replyLengthOffset, replyLengthBytes);
     copyBytes(tag, 0, scratchRow, tagOffset, tagBytes);
-    if (this.#rows.length === requestLimits.rows * rowBytes) this.#replyBytes -= this.#replyLength(0);
+    if (this.isFull) this.#replyBytes -= this.#replyLength(0);
     this.#rowQueue.append(scratchRow);
     this.#rowQueue.truncate(requestLimits.rows * rowBytes);
     this.#rows = this.#rowQueue.bytes;
@@ -198,10 +236,19 @@ export class RequestTable {
   }
 
   #findHash(hash: Uint8Array): number | undefined {
+    if (this.#index !== undefined) return this.#findInIndex(this.#index, hash);
     const rows = this.#rows;
     const firstByte = hash[0];
     for (let row = rows.length - rowBytes; row >= 0; row -= rowBytes)
       if (rows[row] === firstByte && bytesMatch(rows, row, hash, 0, hashBytes)) return row;
+    return undefined;
+  }
+
+  #findInIndex(index: Uint16Array, hash: Uint8Array): number | undefined {
+    for (let bucket = firstBucketOf(hash, 0); index[bucket] !== 0; bucket = (bucket + 1) % bucketCount) {
+      const row = (index[bucket] ?? 0) - rowBytes;
+      if (bytesMatch(this.#rows, row, hash, 0, hashBytes)) return row;
+    }
     return undefined;
   }
 

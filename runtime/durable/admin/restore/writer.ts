@@ -17,7 +17,7 @@ import type {
 } from '../../../../storage/actorStorage.ts';
 import { inParallel } from '../../../../storage/distributed/readAll.ts';
 import { canHavePages, pageToken } from '../../../../storage/tokens.ts';
-import { mayReferToPages, pageSlots } from '../../activation/requests/storedRequests.ts';
+import { findStoredSlots, mayReferToPages } from '../../activation/requests/storedRequests.ts';
 import { tryDecodeRecord } from '../../record.ts';
 import { hashOf } from './inventory.ts';
 import type { Comparison } from './plan.ts';
@@ -38,20 +38,24 @@ const noopPlacementListener: PlacementListener = {
 
 /**
  * Returns deletions for the request table pages of the record that is being replaced. The restored record does not
- * refer to those pages, so they would otherwise outlive the actor.
+ * refer to those pages, so they would otherwise outlive the actor. The record's own restored pages are spared.
  */
-const findPageDeletions = async (partition: Partition, token: string): Promise<PageChanges | undefined> => {
+const findPageDeletions = async (
+  partition: Partition,
+  { name: token, pages = [] }: RecordWrite,
+): Promise<PageChanges | undefined> => {
   const oldRecord = canHavePages(partition, token) ? await partition.get(token) : undefined;
   if (oldRecord === undefined) return undefined;
   // Only an intact record can prove that it has no pages. For a damaged record, probe every slot.
   if (!mayReferToPages(oldRecord.data) && tryDecodeRecord(oldRecord.data) !== undefined) return undefined;
   const deletions = new Map<number, undefined>();
-  for (const slot of pageSlots)
-    if ((await partition.get(pageToken(token, slot))) !== undefined) deletions.set(slot, undefined);
+  for (const slot of await findStoredSlots((slot) => partition.get(pageToken(token, slot))))
+    deletions.set(slot, undefined);
+  for (const [slot] of pages) deletions.delete(slot);
   return deletions.size > 0 ? deletions : undefined;
 };
 
-interface RecordWrite extends Pick<StoredItem, 'actor' | 'name' | 'dueMs'> {
+interface RecordWrite extends Pick<StoredItem, 'actor' | 'name' | 'dueMs' | 'pages'> {
   /** The encoded record, or undefined to delete it. */
   readonly data: Uint8Array | undefined;
 }
@@ -167,10 +171,14 @@ export class RestoreWriter {
     await inParallel(this.#pendingItems.splice(0), concurrency, (item) => this.#writeItem(item));
   }
 
-  async #commit({ actor, name: token, data, dueMs }: RecordWrite): Promise<void> {
+  async #commit(record: RecordWrite): Promise<void> {
+    const { actor, name: token, data, dueMs } = record;
     const partition = await this.#partitionOf(actor, token);
     const isStored = this.#comparison.stored.get(actor).records.has(token);
-    const pages = isStored ? await findPageDeletions(partition, token) : undefined;
+    const pages = isStored ? await findPageDeletions(partition, record) : undefined;
+    // The pages do not fit into one commit. They go first, because a repeated repair skips a record that is stored.
+    const pageWrites = record.pages?.map(([slot, data]) => ({ token: pageToken(token, slot), data, dueMs: undefined }));
+    if (pageWrites !== undefined) await Promise.all(partition.commit(pageWrites));
     await Promise.all(partition.commit([{ token, data, pages, dueMs }]));
   }
 

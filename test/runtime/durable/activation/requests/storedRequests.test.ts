@@ -72,7 +72,7 @@ test('a table that is reloaded from its pages equals one that stayed in memory',
 });
 
 describe.each(storageKinds)('on %s', { tags: 'slow' }, (kind) => {
-  test('a request writes less than 2 KB, and exactly the last 1,000 are remembered after a crash', async () => {
+  test('a request writes less than 2 KB, and the last 1,000 keep their replies after a crash', async () => {
     const { counts, crash, process, settle } = await startCounter(kind);
     await counts(range(1, 1_000));
     const commit = vi.spyOn(kind === 'a broker' ? Shard.prototype : LocalPartition.prototype, 'commit');
@@ -85,7 +85,8 @@ describe.each(storageKinds)('on %s', { tags: 'slow' }, (kind) => {
     // This commit does not read the pages, and must preserve them.
     await settle(process().system.actor(counter, 'a').send({ type: 'note', note: 1 }));
     await crash();
-    expect(await counts([51, 372, 373, 1_049, 50])).toEqual([51, 372, 373, 1_049, 1_051]);
+    expect(await counts([51, 372, 373, 1_049])).toEqual([51, 372, 373, 1_049]);
+    await expect(counts([50])).rejects.toMatchObject({ code: 'REPLY_EXPIRED' });
     expect((await settle(process().system.keys(counter))).total).toBe(1);
   });
 
