@@ -293,7 +293,7 @@ export class Activation<R extends Runner> {
     if (batch.role.isStoredLetter) return outcomes;
     const key = this.#key;
     await this.#executeIfSpace(({ record }) => {
-      for (const letter of letters) record.heldFailures.commit(letter);
+      for (const letter of letters) record.heldFailures.commit(Object.assign(letter, { life: record.reserveLife() }));
     });
     if (letters.some(({ eviction }) => eviction === undefined || eviction === 'early'))
       await host.deadLetters.addOrThrow(token, key, letters);
@@ -595,7 +595,8 @@ export class Activation<R extends Runner> {
     record.heldFailures.release(failure.id);
     record.keepEvidenceOf(batch);
     if (!batch.role.isStoredLetter)
-      for (const letter of host.deadLetters.encode(record.key, [failure])) record.letters.add(letter);
+      for (const letter of host.deadLetters.encode(record.key, [{ ...failure, life: record.reserveLife() }]))
+        record.letters.add(letter);
     return outcome;
   }
 
@@ -722,7 +723,8 @@ export class Activation<R extends Runner> {
   addDeadLetter(record: ActorRecord, failure: Omit<FailedEvent, 'id'>): void {
     const { deadLetters, world } = this.#options.host;
     const { type } = failure.event;
-    for (const letter of deadLetters.encode(record.key, [{ ...failure, id: randomId(world.random) }])) {
+    const life = record.reserveLife();
+    for (const letter of deadLetters.encode(record.key, [{ ...failure, life, id: randomId(world.random) }])) {
       if (!record.hasSpaceForLetter(letter.data.length)) record.letters.addAhead(letter);
       else record.letters.add(letter, internalTypePattern.test(type) ? type : undefined);
     }
