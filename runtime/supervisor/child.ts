@@ -480,6 +480,10 @@ export class Incarnation implements ChildHooks, AttributionTarget {
     this.#publishSoon({ type: 'started', id: this.id, incarnation: this.number });
   }
 
+  unlessRestarted(listener: () => void): void {
+    this.child.wait(({ type }) => type !== 'up' && listener());
+  }
+
   /** Listeners must not run inside the singleton's dispatch, or before the notice of the event's dead letter. */
   #publishSoon(notice: Notice): void {
     this.child.clock.soon(() => this.#isCurrent && this.child.directory.notices.publish(notice));

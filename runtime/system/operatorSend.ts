@@ -89,7 +89,7 @@ const sendToChild = async (
     const isSingleton = baseDefinition.kind === 'program' && baseDefinition.definition.isSingleton;
     const isLost = isSingleton && (await Promise.allSettled([result]))[0].status === 'rejected';
     const report = await Promise.race([reported.promise, timedOut.promise]);
-    if (!isLost && (!isSingleton || report?.reason !== 'stopped')) return report;
+    if (!isLost && (!isSingleton || report?.effect !== 'failed')) return report;
     const cause = report?.error === undefined ? ', or did not acknowledge it in time' : `: ${reportText(report)}`;
     const details = report?.error === undefined && report?.effect !== 'failed' ? unknownOutcome : {};
     throw new UnitStateError(id, `did not accept the event ${event.type}${cause}`, details);

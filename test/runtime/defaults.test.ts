@@ -403,18 +403,13 @@ describe.each(storageKinds)('on %s', (storage) => {
     expect((await settle(system.startChild(pool, { name: 'order-1' }))).id).toBe('one/order-1');
   });
 
-  test('a finished singleton declines each further event, or stores it as a dead letter', async () => {
-    const { start, settle, clock } = createDeployment(storage);
+  test('a finished singleton declines each further event', async () => {
+    const { start, settle } = createDeployment(storage);
     const order = define(machineWith({ type: 'final' }));
-    const storedTypes: string[] = [];
-    for (const types of [['go', 'queued', 'also queued'], ['early'], []]) {
+    for (const types of [['go', 'queued', 'also queued'], ['early']]) {
       const { system, stop } = await start([singleton(order)]);
       const results = await settle(Promise.all(types.map((type) => system.actor(order).send({ type }))));
-      storedTypes.push(...types.filter((type, index) => type !== 'go' && results[index]));
-      await clock.advance(takeoverMs);
-      const { letters } = await settle(system.deadLettersOf(order).list());
-      expect(letters.map(({ event }) => event.type)).toEqual(expect.arrayContaining(storedTypes));
-      expect(new Set(letters.map(({ event }) => event.type)).size).toBe(letters.length);
+      expect(results).toEqual(types.map((type) => type === 'go'));
       await stop();
     }
   });

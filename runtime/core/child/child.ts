@@ -73,7 +73,7 @@ export interface ChildHandle {
    * The number of events that were passed to another thread or process and not handled yet. See `ChildHooks.handled`.
    */
   readonly inFlight?: number;
-  /** Queues an event in external storage instead of the mailbox, and resolves with true once it is stored. */
+  /** Queues an event in external storage instead of the mailbox. Its result is the result of `send`. */
   entrust?(event: AnyEventObject): Promise<boolean>;
   /** Queues an outbox event exactly once. Resolves with undefined if the event must be resent. */
   entrust?(event: AnyEventObject, stored: StoredEvent): Promise<boolean | undefined>;
@@ -127,6 +127,8 @@ export interface ChildHooks {
   crashLooped?(series: CrashSeries): void;
   /** @internal Reports that the machine is running again after `crashed`. */
   restarted?(): void;
+  /** @internal Calls `listener` if the child stays down after its exit. Call it just before `exited`. */
+  unlessRestarted?(listener: () => void): void;
   /** Reports that the child declined to start (OTP `ignore`) and holds no resources. */
   ignored?(): void;
   /**

@@ -115,6 +115,8 @@ export interface StoredEvent {
   readonly fence: FencingToken | undefined;
   /** The W3C trace context in which the event was sent. */
   readonly traceparent?: string | undefined;
+  /** Set if a task awaits the event. An inbox, at which the delivery ends, passes it the promise of the event's result. */
+  readonly onQueued?: ((result: Promise<boolean>) => void) | undefined;
 }
 
 /** The router for an instance outside any tree. Every send fails. */

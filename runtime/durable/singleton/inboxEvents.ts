@@ -23,13 +23,19 @@ type ResultListener = (result: ReportedOutcome) => void;
 export const decodeInboxEvent = (data: Uint8Array) =>
   decodeValue(decodeEntry(eventKey, data, () => {})) as AnyEventObject | undefined;
 
+/** Whether the event comes from a `send` that is not acknowledged until it has an outcome. */
+export const hasCaller = ({ id, wantsOutcome }: InboxEvent): boolean => wantsOutcome === true && !hasSignature(id);
+
+const isDuplicate = ({ record }: SingletonActor, { origins = [] }: Batch): boolean =>
+  record.origins.checkWhichAreNew(origins).includes(false);
+
 /** Resolves once the event's effect is committed. */
 export const handleInboxEvent = (
   actor: SingletonActor,
   inboxEvent: InboxEvent,
   onResult: ResultListener,
 ): Promise<unknown> => {
-  const { seq, data, id, traceparent = '', settled = [id], resent, wantsReport } = inboxEvent;
+  const { seq, data, id, traceparent = '', settled = [id], resent, wantsReport, wantsOutcome } = inboxEvent;
   const event = decodeInboxEvent(data);
   if (event === undefined) actor.hooks.undelivered?.({ type: 'unreadable' }, 'malformed');
   const batch: Batch = {
@@ -38,12 +44,15 @@ export const handleInboxEvent = (
     events: event ? [event] : [],
     origins: parseOrigins(id),
     isPlainSend: !hasSignature(id),
+    hasCaller: hasCaller(inboxEvent),
     resent: resent === undefined ? undefined : parseResent(resent),
     settled: settled.flatMap(parseOrigins),
     traces: [traceparent],
   };
   if (resent !== undefined)
     return wantsReport ? handleStoredLetter(actor, batch, onResult) : handleMovedLetter(actor, batch);
+  // A duplicate counts as handled, whatever became of the original. Skipping it leaves its outcome unknown instead.
+  if (wantsOutcome && isDuplicate(actor, batch)) return actor.handle(positionOf(batch));
   return wantsReport ? actor.handleAndReport(batch, onResult) : actor.handle(batch);
 };
 
@@ -63,7 +72,7 @@ const handleMovedLetter = (actor: SingletonActor, batch: Batch): Promise<unknown
   actor.handle(actor.record.findOutcomes(receiveBatch(letterBatchOf(batch))) === undefined ? batch : positionOf(batch));
 
 const handleStoredLetter = async (actor: SingletonActor, batch: Batch, onResult: ResultListener): Promise<void> => {
-  const wasMoved = actor.record.origins.checkWhichAreNew(batch.origins ?? []).includes(false);
+  const wasMoved = isDuplicate(actor, batch);
   let hasAdvanced = false;
   if (!wasMoved)
     await actor.handleAndReport(letterBatchOf(batch), (result, record) => {

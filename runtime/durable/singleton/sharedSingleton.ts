@@ -24,7 +24,7 @@ import { checksumBytes, entryFromCbor } from '../../../storage/entries.ts';
 import { createMemoryStore } from '../../../storage/memory/store.ts';
 import { retry } from '../../../storage/retry.ts';
 import { deferred } from '../../../timing/promises.ts';
-import { deadline } from '../../../timing/waiting.ts';
+import { deadline, settlesWithin } from '../../../timing/waiting.ts';
 import { type ChildHandle, type ChildView, type ProgramContext, reportFailedEvent } from '../../core/child/child.ts';
 import type { DrainRequest } from '../../core/child/draining.ts';
 import type { ExitReason } from '../../core/child/exitReason.ts';
@@ -34,11 +34,13 @@ import type { MachineView } from '../../core/machine/view.ts';
 import type { DeadLetterSource, PostOptions } from '../../core/messaging/deadLetterQueue.ts';
 import type { DeadLetterReason } from '../../core/messaging/deadLetters.ts';
 import {
+  type CompactOutcome,
   type Envelope,
   type EventOutcome,
   externalEnvelope,
   failed,
   handled,
+  ignored,
   isHandled,
   type ReportListener,
 } from '../../core/messaging/envelope.ts';
@@ -49,10 +51,11 @@ import { readFinalView } from '../../core/state/finished.ts';
 import type { StoredEntries } from '../../core/state/pendingWork.ts';
 import { currentCarrier } from '../../observability/traceCarrier.ts';
 import { hungAfterMsDefault } from '../../watchdog/activityBoard.ts';
+import type { PendingRecord } from '../activation/actorRecord.ts';
 import { DeadLetterStore } from '../activation/deadLetters.ts';
 import { EmittedEventCursor, emittedEventsKeySuffix, missedEventsReason } from '../activation/emittedEvents.ts';
 import { HangWatchdog } from '../activation/hangWatch.ts';
-import { compactOutcome, expandOutcome } from '../activation/outcomes.ts';
+import { compactOutcome, decodeOutcomes, expandOutcome } from '../activation/outcomes.ts';
 import { eventTimeoutMs } from '../activation/retryBudget.ts';
 import { StorageMonitor, withBroker } from '../openStorage.ts';
 import { type KeyedRecord, recordLimitOf, waitingStatusText } from '../record.ts';
@@ -69,8 +72,9 @@ import {
   toSingletonRecord,
   withRestoreGeneration,
 } from './compat.ts';
-import { decodeInboxEvent, handleInboxEvent } from './inboxEvents.ts';
-import { type InboxResult, InboxResults, type ListedEvent, withResults } from './inboxResults.ts';
+import { decodeInboxEvent, handleInboxEvent, hasCaller } from './inboxEvents.ts';
+import { InboxResults, type ListedEvent, withResults } from './inboxResults.ts';
+import { withOutcome } from './recentOutcomes.ts';
 import { SingletonActor, type SingletonSettings } from './singletonActor.ts';
 import { withClockAhead, withTimersOnOwnClock } from './timerSkew.ts';
 
@@ -89,8 +93,8 @@ const headerBytes = 1_024;
  * process.
  */
 const firstStateTimeoutMs = 10_000;
-/** How long a sender waits for the result of its event. It covers a takeover. */
-const resultTimeoutMs = 5_000;
+/** How long an operator's event or a resent dead letter waits for its report. It covers a takeover. */
+const reportTimeoutMs = 5_000;
 
 interface OpenedStorage {
   readonly store: SingletonStore;
@@ -98,6 +102,16 @@ interface OpenedStorage {
   readonly eventBytesMax: number;
   readonly restoreGeneration: number;
 }
+
+/** Returns the outcome of the last inbox event, unless that event was skipped. */
+const lastOutcomeOf = (record: PendingRecord['record']): CompactOutcome | undefined => {
+  const [outcome] = decodeOutcomes(record?.senders[inboxSender] ?? { answer: [] });
+  return outcome && compactOutcome(outcome);
+};
+
+/** An outbox tells its sender only whether an event was handled, because a dead letter keeps any other. */
+const toDelivered = (outcome: EventOutcome): EventOutcome =>
+  outcome.type === 'failed' && outcome.reason !== 'away' ? ignored : outcome;
 
 export class SharedSingleton implements ChildHandle {
   readonly id: string;
@@ -136,8 +150,6 @@ export class SharedSingleton implements ChildHandle {
   /** The sequence number of the last event that any process has handled, and of the last dead letter moved from here. */
   #handledSeq = 0;
   #movedSeq = 0;
-  /** The waits for the results of events, which must not keep a stopped process alive. */
-  readonly #resultWaits = new Set<AbortController>();
 
   constructor(settings: SingletonSettings, capacity: number) {
     const { context, definition } = settings;
@@ -268,13 +280,19 @@ export class SharedSingleton implements ChildHandle {
     const consumerAbort = new AbortController();
     let committedRecord = withTimersOnOwnClock(name, claim.record, claim.clockAheadMs());
     let reportedEvent: ListedEvent | undefined;
-    const commit = (next: SingletonRecord, failure: string | undefined): Promise<void> => {
-      const record = withClockAhead(
-        name,
-        withResults(next, committedRecord, failure, reportedEvent),
+    const limit = recordLimitOf(context.world, singletonBytesMax);
+    const commit = (next: SingletonRecord, outcome: CompactOutcome | undefined): Promise<void> => {
+      const listed = withResults(
+        next,
         committedRecord,
-        claim.clockAheadMs(),
+        typeof outcome === 'string' ? outcome : undefined,
+        reportedEvent,
       );
+      const record = withOutcome(withClockAhead(name, listed, committedRecord, claim.clockAheadMs()), committedRecord, {
+        outcome,
+        nowMs: Math.round(claim.clock.now()),
+        bytesMax: limit,
+      });
       return claim.commit(record).then(() => {
         committedRecord = record;
       });
@@ -282,7 +300,6 @@ export class SharedSingleton implements ChildHandle {
     const observer: Observer = (event, _view, _taken, isEmitted) => {
       if (isEmitted === true) actor.storeEmitted(event);
     };
-    const limit = recordLimitOf(context.world, singletonBytesMax);
     const actor: SingletonActor = new SingletonActor({
       ...this.#settings,
       context,
@@ -294,8 +311,7 @@ export class SharedSingleton implements ChildHandle {
       entryBytesMax: limit,
       settledOriginsMax,
       hangWatch: this.#hangWatch,
-      write: ({ record }) =>
-        commit(toSingletonRecord(name, record as KeyedRecord, limit), record?.senders[inboxSender]?.why?.[0]),
+      write: ({ record }) => commit(toSingletonRecord(name, record as KeyedRecord, limit), lastOutcomeOf(record)),
       createWorldOverrides: (recordStore) => ({ store: recordStore, observerOf: () => observer }),
       onEnding: () => consumerAbort.abort(),
     });
@@ -322,17 +338,22 @@ export class SharedSingleton implements ChildHandle {
       await this.#abandonInbox(storage, committedRecord.handled, advance).catch((error: unknown) =>
         this.#monitor.failed('receive', error),
       );
+    // This child may exit before its watcher has received the last commit.
+    this.#results.onCommitted({ record: committedRecord, view: undefined });
     return reason;
   }
 
-  /** Stores the events that were queued for a finished singleton as dead letters, because their senders rely on them. */
+  /** Declines the events that were queued for a finished singleton. Those that were acknowledged become dead letters. */
   async #abandonInbox({ store, letters }: OpenedStorage, handledSeq: number, advance: (seq: number) => Promise<void>) {
     await Promise.all(this.#pendingAppends);
-    for await (const { seq, data, storedMs } of store.readQueued(handledSeq)) {
+    for await (const queued of store.readQueued(handledSeq)) {
+      const { seq, data, storedMs } = queued;
       const event = decodeInboxEvent(data) ?? { type: 'unreadable' };
-      await letters.addOrThrow(this.#name, this.#name, [{ id: `inbox-${storedMs}.${seq}`, event, reason: 'stopped' }]);
+      const letter = { id: `inbox-${storedMs}.${seq}`, event, reason: 'stopped' } as const;
+      const isStored = !hasCaller(queued);
+      if (isStored) await letters.addOrThrow(this.#name, this.#name, [letter]);
       await advance(seq);
-      this.#reportFailure(event, failed('stopped'), /* isStored */ true);
+      this.#reportFailure(event, failed('stopped'), isStored);
     }
   }
 
@@ -364,9 +385,16 @@ export class SharedSingleton implements ChildHandle {
     return this.#isRunning || this.#exitReason === undefined;
   }
 
+  /** The sends of this process first get their outcomes, unless that would take up the shutdown timeout. */
   stop(): void {
-    this.#beginExit({ type: 'shutdown' });
-    this.#actor?.requestStop();
+    const stopNow = (): void => {
+      this.#beginExit({ type: 'shutdown' });
+      this.#actor?.requestStop();
+    };
+    const sends = this.#results.whenSettled();
+    const timeoutMs = Math.min(this.#settings.tasksMs / 2, eventTimeoutMs);
+    if (sends === undefined) stopNow();
+    else void settlesWithin(this.#context.world.clock, timeoutMs, sends).then(stopNow);
   }
 
   kill(): void {
@@ -385,9 +413,10 @@ export class SharedSingleton implements ChildHandle {
     this.#exitReason = reason;
     this.#hangWatch?.stop();
     this.#storage?.letters.close();
+    this.#storage?.store.shortenRetries();
     await Promise.all(this.#pendingAppends);
     await this.#storage?.store.close();
-    for (const wait of this.#resultWaits) wait.abort();
+    this.#settings.hooks.unlessRestarted?.(() => this.#results.abortWaits());
     this.#settings.hooks.exited(reason);
   }
 
@@ -399,7 +428,7 @@ export class SharedSingleton implements ChildHandle {
     void this.entrust(event);
   }
 
-  /** Appends an event to the durable inbox, and resolves with true once it is stored. See `toSendResult`. */
+  /** Appends an event to the durable inbox, and resolves once its outcome is committed. See `toSendResult`. */
   entrust(event: AnyEventObject): Promise<boolean>;
   entrust(event: AnyEventObject, stored: StoredEvent): Promise<boolean | undefined>;
   /**
@@ -410,28 +439,41 @@ export class SharedSingleton implements ChildHandle {
   }
 
   entrustEnvelope({ event, onReport }: Envelope): Promise<boolean> {
-    const pendingOutcome = onReport === undefined ? this.#enqueue(event) : this.#enqueueAndReport(event, onReport);
-    return toSendResult(
-      this.id,
-      pendingOutcome.then((outcome) => this.#reportFailure(event, outcome)),
-    );
+    return toSendResult(this.id, onReport === undefined ? this.#send(event) : this.#enqueueAndReport(event, onReport));
   }
 
+  async #send(event: AnyEventObject): Promise<EventOutcome> {
+    let refusal: EventOutcome | undefined;
+    const append = this.#append(event, { wantsOutcome: true }).then((position) => {
+      if (typeof position === 'string') refusal = this.#reportFailure(event, failed(position));
+      return position;
+    });
+    const outcome = await this.#waitForOutcome(append);
+    return refusal ?? outcome;
+  }
+
+  /** A long queue is no reason to give up, so only a singleton that has stalled causes a timeout. */
+  async #waitForOutcome(append: Promise<number | DeadLetterReason>): Promise<EventOutcome> {
+    const result = await this.#results.waitWithin(eventTimeoutMs, append, /* isIdleTimeout */ true);
+    return expandOutcome(result?.outcome ?? 'away');
+  }
+
+  /** Resolves once the event is in the inbox, because an operator is told if it is still queued. */
   async #enqueueAndReport(event: AnyEventObject, onReport: ReportListener): Promise<EventOutcome> {
     const append = this.#append(event, { wantsReport: true });
-    void this.#waitForResult(append).then((result) => {
-      if (result === undefined) return;
+    void this.#results.waitWithin(reportTimeoutMs, append).then((result) => {
+      if (result === undefined || result.outcome === 'away') return;
       const { reason, report, outcome } = result;
-      const isUnreportedFailure = reason !== undefined && outcome !== 'away' && report?.effect !== 'failed';
-      onReport(isUnreportedFailure ? { effect: 'failed', reason } : report);
+      if (reason !== undefined && report?.effect !== 'failed') onReport({ effect: 'failed', reason });
+      else onReport(report ?? (outcome === false ? { effect: 'unhandled' } : undefined));
     });
     const position = await append;
-    return typeof position === 'number' ? handled : failed(position);
+    return typeof position === 'number' ? handled : this.#reportFailure(event, failed(position));
   }
 
   /** Appends the event of a dead letter, and resolves with its outcome once that is committed. */
   async #resend(event: AnyEventObject, { sender, resent, onReport }: PostOptions): Promise<EventOutcome> {
-    if (sender === undefined) return this.#enqueue(event);
+    if (sender === undefined) return this.#send(event);
     const headers = { id: `${sender}.1`, resent: formatResent(resent ?? {}) };
     // An operator's interruption comes this way too, but has no dead letter that could be moved.
     const mayMove = resent !== undefined;
@@ -439,7 +481,7 @@ export class SharedSingleton implements ChildHandle {
     // The random part keeps the server from dropping the next attempt after a refusal as a duplicate.
     const id = `${headers.id}.${randomId(this.#context.world.random)}`;
     const append = this.#append(event, { ...headers, id, wantsReport: true });
-    const [position, result] = await Promise.all([append, this.#waitForResult(append)]);
+    const [position, result] = await Promise.all([append, this.#results.waitWithin(reportTimeoutMs, append)]);
     if (typeof position === 'string') return failed(position);
     if (result === undefined)
       return mayMove && this.#exitReason === undefined ? this.#moveToInbox(event, headers, onReport) : failed('away');
@@ -460,32 +502,21 @@ export class SharedSingleton implements ChildHandle {
     return handled;
   }
 
-  /** Resolves with undefined if the event is not appended, or is not handled in time and before this child exits. */
-  async #waitForResult(append: Promise<number | DeadLetterReason>): Promise<InboxResult | undefined> {
-    const { clock } = this.#context.world;
-    const wait = new AbortController();
-    const timer = clock.after(resultTimeoutMs, () => wait.abort());
-    const pendingSequence = append.then((position) => {
-      if (typeof position === 'number') return position;
-      throw new UnitStateError(this.id, `did not accept the event: ${position}`);
-    });
-    this.#resultWaits.add(wait);
-    // Whoever awaits `append` reports its failure.
-    const result = await this.#results.waitForResult(pendingSequence, wait.signal).catch(() => undefined);
-    this.#resultWaits.delete(wait);
-    clock.cancel(timer);
-    return result;
-  }
-
   /** Appends an outbox event to the inbox. Resolves with whether it was stored, or undefined if it must be retried. */
-  async receive({ event, origin, traceparent }: StoredEvent): Promise<boolean | undefined> {
+  async receive({ event, origin, traceparent, onQueued }: StoredEvent): Promise<boolean | undefined> {
     const settled = this.#takeSettledOrigins();
     const id = `${formatOrigin(origin)}.${outboxSignature}`;
-    const outcome = await this.#enqueue(event, {
+    const append = this.#append(event, {
       id,
       traceparent: traceparent ?? '',
       settled: settled.map(formatOrigin),
+      wantsOutcome: onQueued !== undefined,
     });
+    const pendingOutcome = onQueued && this.#waitForOutcome(append);
+    const position = await append;
+    const outcome = typeof position === 'number' ? handled : failed(position);
+    if (pendingOutcome !== undefined && isHandled(outcome))
+      onQueued?.(toSendResult(this.id, pendingOutcome.then(toDelivered)));
     if (isHandled(outcome)) this.#receivedOrigins.set(origin.from, origin);
     else
       for (const unsentOrigin of settled)
@@ -525,15 +556,9 @@ export class SharedSingleton implements ChildHandle {
       this.#reportFailure(event, failed(outcome));
       throw new UnitStateError(this.id, `did not accept the event: ${outcome}`);
     });
-    const { view, reason: failure } = await this.#results.waitForResult(pendingSequence, signal);
-    if (failure !== undefined) throw new UnitStateError(this.id, `did not handle the event: ${failure}`);
-    return view;
-  }
-
-  /** Like `#append`, but resolves with `handled` instead of the sequence number. */
-  async #enqueue(event: AnyEventObject, headers?: InboxHeaders): Promise<EventOutcome> {
-    const outcome = await this.#append(event, headers);
-    return typeof outcome === 'number' ? handled : failed(outcome);
+    const { view, reason: failure } = await this.#results.waitForResult(pendingSequence, signal, true);
+    if (failure === undefined && view !== undefined) return view;
+    throw new UnitStateError(this.id, `did not handle the event: ${failure}`);
   }
 
   /** Appends an event to the inbox. Resolves with its sequence number, or with the reason why that failed. */
@@ -587,13 +612,13 @@ export class SharedSingleton implements ChildHandle {
     const name = this.#name;
     const store = createMemoryStore({ image: new Map(Object.entries(entries)) });
     const { state, view } = readCommittedState(store, name, definition);
+    this.#results.onCommitted({ record, view });
     if (view === undefined) return;
     this.storedState = state;
     this.storedEntries = { id: name, store };
     this.#handledSeq = record.handled;
     this.#committedView = view;
     this.#firstView.resolve(view);
-    this.#results.onCommitted(record, view);
     this.#observer?.({ type: 'stored' }, view, []);
     const { events, missed } = this.#emittedCursor.advance(store.get(`actor.${name}${emittedEventsKeySuffix}`));
     if (this.#observer === undefined) return;

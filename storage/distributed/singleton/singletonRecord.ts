@@ -4,6 +4,10 @@ import { decodeCbor } from '../../../bus/codec.ts';
 import { type BucketEntry, escapeKeyPart } from '../bucket.ts';
 import type { ActorAddress } from '../layout.ts';
 
+/** The encoded outcomes of the latest inbox events (`runtime/durable/singleton/recentOutcomes.ts`). */
+const outcomesSchema = z.object({ last: z.int(), sinceMs: z.number(), current: z.string(), earlier: z.string() });
+export type RecentOutcomes = z.infer<typeof outcomesSchema>;
+
 export interface SingletonRecord {
   /** The sequence number of the last inbox event that the entries reflect. */
   readonly handled: number;
@@ -11,6 +15,8 @@ export interface SingletonRecord {
   readonly handledMs?: number | undefined;
   /** How far the clock that set the timers in the entries was ahead of the server's clock. */
   readonly clockAheadMs?: number | undefined;
+  /** Releases up to 0.11 omit this field. */
+  readonly outcomes?: RecentOutcomes | undefined;
   readonly entries: Readonly<Record<string, Uint8Array>>;
 }
 
@@ -19,6 +25,7 @@ const recordSchema = z.object({
   handled: z.int(),
   handledMs: z.number().optional(),
   clockAheadMs: z.number().optional(),
+  outcomes: outcomesSchema.optional(),
   entries: z.record(z.string(), z.instanceof(Uint8Array)),
 });
 

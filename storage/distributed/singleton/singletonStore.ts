@@ -22,7 +22,7 @@ import {
   type Stream,
   undefinedIfMissing,
 } from '../../broker.ts';
-import { consumeUntilAborted, retry } from '../../retry.ts';
+import { consumeUntilAborted, type RetryOptions, retry } from '../../retry.ts';
 import { Bucket, type BucketEntry, escapeKeyPart } from '../bucket.ts';
 import { CommitPause } from '../commitPause.ts';
 import { rereadIfOutdated } from '../deposedLeader.ts';
@@ -79,12 +79,15 @@ export interface InboxHeaders {
   readonly resent?: string | undefined;
   /** Whether the sender waits to learn what the event did. Releases up to 0.7 omit it. */
   readonly wantsReport?: boolean | undefined;
+  /** Whether the sender waits only for the event's outcome. Releases up to 0.11 take this for `wantsReport`. */
+  readonly wantsOutcome?: boolean | undefined;
 }
 
 export interface InboxEvent extends InboxHeaders {
   readonly seq: number;
   readonly data: Uint8Array;
   readonly id: string;
+  readonly storedMs: number;
 }
 
 /**
@@ -105,9 +108,24 @@ export interface SingletonClaim extends Ownership {
 const settledHeader = 'Isochron-Settled';
 const resentHeader = 'Isochron-Resent';
 const reportHeader = 'Isochron-Report';
-/** How long an append to the inbox is retried. Electing a new stream leader takes less time. */
+const outcomeOnly = 'outcome';
+/** How long an append is retried if its sender will repeat it anyway, or its process is stopping. */
 const enqueueTimeoutMs = 8_000;
+/** How long any other append is retried. It outlasts the election of a new stream leader, even after a split vote. */
+const sendTimeoutMs = 20_000;
 const openTimeoutMs = 20_000;
+
+const toInboxEvent = (message: StoredMessage): InboxEvent => ({
+  seq: message.seq,
+  data: message.data,
+  storedMs: message.storedMs,
+  id: message.header(messageIdHeader) ?? '',
+  traceparent: message.header('traceparent'),
+  settled: message.header(settledHeader)?.split(' '),
+  resent: message.header(resentHeader),
+  wantsReport: message.header(reportHeader) === '1',
+  wantsOutcome: message.header(reportHeader) === outcomeOnly,
+});
 
 const createInbox = ({ broker, address, capacity }: SingletonStoreOptions): Promise<void> => {
   const config = { name: inboxStream(address), subject: inboxSubject(address), maxMessages: capacity + trimBatchSize };
@@ -140,6 +158,7 @@ export class SingletonStore {
   #lastSend: Promise<EnqueueOutcome> = Promise.resolve(0);
   #senderId: string | undefined;
   #sendCount = 0;
+  #sendTimeoutMs = sendTimeoutMs;
   /** The event that `consume` has passed on last. */
   #lastDelivered: Pick<StoredMessage, 'seq' | 'storedMs'> | undefined;
 
@@ -222,36 +241,44 @@ export class SingletonStore {
    */
   enqueue(
     data: Uint8Array,
-    { id, traceparent, settled, resent, wantsReport }: InboxHeaders = {},
+    { id, traceparent, settled, resent, wantsReport, wantsOutcome }: InboxHeaders = {},
   ): Promise<EnqueueOutcome> {
     const headers = {
       ...(traceparent && { traceparent }),
       ...(settled && { [settledHeader]: settled.join(' ') || '-' }),
       ...(resent && { [resentHeader]: resent }),
+      ...(wantsOutcome && { [reportHeader]: outcomeOnly }),
       ...(wantsReport && { [reportHeader]: '1' }),
     };
     const message = { data, headers };
     // Events with an id bypass the queue: an outbox already sends one at a time, and resent dead letters are unordered.
-    if (id !== undefined) return this.#append(message, id, { mayBeDuplicate: true });
+    if (id !== undefined) return this.#append(message, id, { withinMs: enqueueTimeoutMs }, /* mayBeDuplicate */ true);
     const { clock, random } = this.#options;
     const queuedMs = clock.elapsed();
     // Send one append at a time, because later appends could otherwise overtake one that has to be retried.
     this.#lastSend = this.#lastSend.then(async (previousOutcome) => {
       // During an outage, the time in the queue counts towards the timeout, so that timeouts do not add up.
-      const withinMs = previousOutcome === 'unknown' ? queuedMs + enqueueTimeoutMs - clock.elapsed() : enqueueTimeoutMs;
+      const startMs = previousOutcome === 'unknown' ? queuedMs : clock.elapsed();
+      const isWanted = (): boolean => clock.elapsed() < startMs + this.#sendTimeoutMs;
       // Number the events, so that the actor can drop an append that timed out and then arrived after later events.
       this.#senderId ??= randomId(random);
       const eventId = `${this.#senderId}.${++this.#sendCount}`;
-      return withinMs > 0 ? await this.#append(message, eventId, { withinMs }) : 'unknown';
+      return isWanted() ? await this.#append(message, eventId, { isWanted }) : 'unknown';
     });
     return this.#lastSend;
   }
 
-  /** Appends one event, with retries for up to `withinMs`. It never rejects. */
+  /** Gives up earlier on the appends that are failing, because this process is stopping. */
+  shortenRetries(): void {
+    this.#sendTimeoutMs = enqueueTimeoutMs;
+  }
+
+  /** Appends one event, with retries up to `limit`. It never rejects. */
   #append(
     message: Omit<NewMessage, 'subject'>,
     id: string,
-    { mayBeDuplicate = false, withinMs = enqueueTimeoutMs },
+    limit: Pick<RetryOptions, 'withinMs' | 'isWanted'>,
+    mayBeDuplicate = false,
   ): Promise<EnqueueOutcome> {
     const { address, clock, observer } = this.#options;
     const { inbox } = this.#watermarkSources;
@@ -278,7 +305,7 @@ export class SingletonStore {
       }
     };
     // The retry loop has reported the error.
-    return retry(append, { clock, withinMs, reporter: observer, operation: 'enqueue' }).catch(() => 'unknown');
+    return retry(append, { clock, ...limit, reporter: observer, operation: 'enqueue' }).catch(() => 'unknown');
   }
 
   /**
@@ -323,11 +350,11 @@ export class SingletonStore {
   }
 
   /** Yields the events after `handled` that are in the inbox now. @throws BrokerError */
-  async *readQueued(handled: number): AsyncIterable<StoredMessage> {
+  async *readQueued(handled: number): AsyncIterable<InboxEvent> {
     const lastSeq = await this.lastQueued();
     for (let seq = handled + 1; seq <= lastSeq; seq++) {
       const message = await this.#inbox.get(seq);
-      if (message !== undefined) yield message;
+      if (message !== undefined) yield toInboxEvent(message);
     }
   }
 
@@ -368,10 +395,10 @@ export class SingletonStore {
       entry?.revision ?? 0,
     );
     let { handledMs } = record;
-    const commit = async ({ handled, clockAheadMs, entries }: SingletonRecord): Promise<number> => {
+    const commit = async ({ handled, clockAheadMs, outcomes, entries }: SingletonRecord): Promise<number> => {
       if (!mayWrite()) throw new LeaseLostError(address.name);
       if (this.#lastDelivered?.seq === handled) handledMs = this.#lastDelivered.storedMs;
-      const data = encodeCbor({ fence, handled, handledMs, clockAheadMs, entries });
+      const data = encodeCbor({ fence, handled, handledMs, clockAheadMs, outcomes, entries });
       // Commits may use the reserved space, because a full inbox can be trimmed only after its events are committed as
       // handled.
       const seq = await getBallast(this.#options).writeUsingReserve(() => writer.write({ subject, data }));
@@ -462,15 +489,7 @@ export class SingletonStore {
         if (signal.aborted) return;
         this.#trimmer.noteDelivered(message.data.length);
         this.#lastDelivered = { seq: message.seq, storedMs: message.storedMs };
-        await handle({
-          seq: message.seq,
-          data: message.data,
-          id: message.header(messageIdHeader) ?? '',
-          traceparent: message.header('traceparent'),
-          settled: message.header(settledHeader)?.split(' '),
-          resent: message.header(resentHeader),
-          wantsReport: Boolean(message.header(reportHeader)),
-        });
+        await handle(toInboxEvent(message));
         from = message.seq + 1;
       }
     });

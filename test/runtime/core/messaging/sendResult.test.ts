@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { createMachine, setup } from 'xstate';
 import { z } from 'zod';
-import { type ActorWorld, actor, defineActor, keyed, singleton, task } from '../../../../index.ts';
+import { type ActorWorld, action, actor, defineActor, keyed, singleton, task } from '../../../../index.ts';
 import { createDeployment, storageKinds } from '../../../support/durable/deployment.ts';
 
 const machine = createMachine({
@@ -23,27 +23,28 @@ const failure = (reason: string) => ({ code: 'SEND_FAILED', details: { reason } 
 describe.each(storageKinds)('on %s', (kind) => {
   describe.each(['keyed actor', 'singleton'])('a send to a %s', (form) => {
     const isKeyed = form === 'keyed actor';
-    // A singleton on a broker acknowledges an event when it is in the inbox.
-    const isQueued = !isKeyed && kind === 'a broker';
     const setUp = async (definition = till) => {
       const { start, settle, clock } = createDeployment(kind);
       const process = await start([isKeyed ? keyed(definition) : singleton(definition, { restart: 'transient' })]);
       const ref = process.system.actor(definition, isKeyed ? 'a' : undefined);
-      return { ...process, clock, ref, send: (type: string, data = {}) => settle(ref.send({ type, ...data })) };
+      return { ...process, clock, settle, ref, send: (type: string, data = {}) => settle(ref.send({ type, ...data })) };
     };
 
     test('resolves with false only if the event is declined', async () => {
-      const { send, clock } = await setUp();
-      expect([await send('add'), await send('unknown'), await send('guarded')]).toEqual([true, isQueued, isQueued]);
+      const { send, system, settle } = await setUp();
+      expect([await send('add'), await send('unknown'), await send('guarded')]).toEqual([true, false, false]);
       expect(await send('close')).toBe(true);
-      await clock.advance(1_000);
       expect(await send('add')).toBe(false);
+      expect((await settle(system.deadLettersOf(till).list())).letters).toEqual([]);
     });
 
     test('rejects if the event has failed, or the system has stopped', async () => {
-      const { send, stop, ref } = await setUp();
+      const { send, stop, ref, system, settle } = await setUp();
       await expect(send('add', { url: new URL('http://app') })).rejects.toMatchObject(failure('unsendable'));
-      if (!isQueued) await expect(send('crash')).rejects.toMatchObject(failure('crashed'));
+      const listLetters = async () => (await system.deadLettersOf(till).list()).letters;
+      const crash = Promise.resolve(ref.send({ type: 'crash' }));
+      expect(await settle(crash.catch(listLetters))).toMatchObject([{ reason: 'crashed' }]);
+      await expect(crash).rejects.toMatchObject(failure('crashed'));
       expect(await send('add')).toBe(true);
       await stop();
       await expect(ref.send({ type: 'add' })).rejects.toMatchObject(failure('stopped'));
@@ -57,12 +58,34 @@ describe.each(storageKinds)('on %s', (kind) => {
       expect(system.deadLetters().letters).toHaveLength(1);
     });
 
-    if (isQueued) return;
     test('rejects if the event would be deferred only in memory', async () => {
       const accepts = z.object({ type: z.string() }).transform((event) => ({ ...event, url: new URL('http://app') }));
       const { send } = await setUp(defineActor({ ...till, accepts, defers: ['early'] }) as typeof till);
       await expect(send('early')).rejects.toMatchObject(failure('invalid'));
     });
+  });
+
+  test("a task's send to a singleton gets its outcome even if it follows an outbox event", async () => {
+    const results: boolean[] = [];
+    const cashier = defineActor({
+      name: 'cashier',
+      machine: setup({ actions: { add: action() }, actors: { book: task() } }).createMachine({
+        entry: 'add',
+        invoke: { src: 'book' },
+      }),
+      effects: (world) => ({
+        add: () => void world.actor(till).send({ type: 'add' }),
+        book: async () => results.push(await world.actor(till).send({ type: 'guarded' })),
+      }),
+      durable: { version: 1 },
+      restore: { idempotent: true },
+    });
+    const { start, settle, clock } = createDeployment(kind);
+    const { system } = await start([singleton(till), keyed(cashier)]);
+    await settle(system.actor(till).snapshot());
+    await settle(system.create(cashier, 'a'));
+    await clock.advance(1_000);
+    expect(results).toEqual([false]);
   });
 
   test('a task that awaits a failed send takes `onError`', async () => {

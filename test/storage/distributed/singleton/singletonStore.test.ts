@@ -31,7 +31,7 @@ test('during an outage, all queued events time out together, and later events ar
   const { clock, server, enqueueAll } = await open();
   server.faults.lostRequestRate = 1;
   expect(new Set(await enqueueAll())).toEqual(new Set(['unknown']));
-  expect(clock.elapsed()).toBeLessThan(11_000);
+  expect(clock.elapsed()).toBeLessThan(23_000);
   server.faults.lostRequestRate = 0;
   expect((await enqueueAll()).every(Number.isInteger)).toBe(true);
 });

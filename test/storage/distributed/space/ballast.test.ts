@@ -83,7 +83,8 @@ test('a singleton is taken over in a full account, and empties its inbox', async
   await clock.advance(1_000);
   const { system } = await start([singleton(counter)], { name: 'two' });
   first.kill();
-  for (const event of [note, note, note, note, add]) await settle(system.actor(counter).send(event));
+  for (const event of [note, note, note, note, add]) void system.actor(counter).send(event);
+  await clock.advance(100);
   server.faults.accountBytesMax = server.usedBytes;
   await clock.advance(takeoverMs);
   expect((await settle(system.actor(counter).snapshot())).context.count).toBe(1);

@@ -45,9 +45,7 @@ export function* finalStateViolations({ accounts, audited, sent, quarantined }: 
   for (const [name, journal] of journals) yield* journalViolations(name, journal);
   let money = 0;
   for (const [id, { to, event, acknowledgedMs }] of sent) {
-    // A singleton acknowledges an event when it is in the inbox, so it may still be quarantined afterwards.
-    const isLost = to === auditor.name ? isMissing(to, id) : !isApplied(to, id);
-    if (acknowledgedMs !== undefined && isLost) yield `${to} lost the acknowledged event ${id}`;
+    if (acknowledgedMs !== undefined && !isApplied(to, id)) yield `${to} lost the acknowledged event ${id}`;
     if (event.type === 'bounce' && isApplied(to, id) && !quarantined.has(`${event.to} ${id}`))
       yield `the failed outbox event ${id} has no dead letter`;
     if (event.type === 'deposit' && isApplied(to, id)) money += event.amount;
