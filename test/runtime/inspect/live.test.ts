@@ -227,7 +227,8 @@ describe('watching', () => {
     await clock.settle();
     expect(seen).toEqual(['count', 'count']);
     expect(types()).toEqual(['@xstate.actor', ...both, ...both]);
-    expect(logged('observer_failed')).toMatchObject([{ fields: { unit: id, error: 'cannot look' } }]);
+    const failure = { fields: { unit: id, error: 'cannot look' } };
+    expect(logged('observer_failed')).toMatchObject([failure, failure]);
   });
 
   test('an unavailable NATS server does not affect the watched actor', async () => {

@@ -160,7 +160,7 @@ test('an application is notified of restarts, exits and dead letters, including 
   expect([mine.length, all.at(-1)]).toMatchObject([3, { type: 'ended', reason: { type: 'normal' }, restarts: false }]);
 });
 
-test('a listener that throws is removed without affecting the actor', async () => {
+test('a listener that throws stays subscribed, and does not affect the actor', async () => {
   const { system, ref } = await one();
   let calls = 0;
   system.onNotice(() => {
@@ -168,7 +168,7 @@ test('a listener that throws is removed without affecting the actor', async () =
     throw new Error('mine');
   });
   ref.send({ type: 'worse' });
-  expect([calls, system.whichChildren()[0]?.status]).toEqual([1, 'running']);
+  expect([calls, system.whichChildren()[0]?.status]).toEqual([3, 'running']);
 });
 
 test('an actor receives the notices of another actor as events', async () => {
