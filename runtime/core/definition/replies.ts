@@ -70,7 +70,8 @@ export type RefusalOf<D, Type extends string> =
 export interface RequestOptions<M extends AnyStateMachine = AnyStateMachine> {
   /**
    * An idempotency key, like the HTTP header `Idempotency-Key`. The actor handles each `id` once, and a retry gets the
-   * first outcome, reply and error. Each actor remembers its last 1,000 ids. Another event with the same `id` fails.
+   * first outcome, reply and error. Each actor remembers its last 1,000 ids, and all ids of the last two minutes.
+   * Another event with the same `id` fails.
    */
   readonly id?: string | undefined;
   /** The timeout in milliseconds, which includes the wait for `until`. The default is about 20 seconds. */
