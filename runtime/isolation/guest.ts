@@ -194,6 +194,8 @@ class Guest {
     const getAdmissionMs = () => this.#admissionMs;
     return {
       kind: 'singleton',
+      storesEmitted: this.#spec.storesEmitted,
+      emit: (events) => outbox.emit(events),
       get admissionMs() {
         return getAdmissionMs();
       },
@@ -201,7 +203,7 @@ class Guest {
       afterCommit: (announce) => announce(),
       acceptDispatch: () => outbox.flush(),
       discardDispatch: () => {
-        for (const { call: callId } of outbox.discard()) this.#calls.settle(callId, { value: false });
+        for (const { call: callId } of outbox.take()) this.#calls.settle(callId, { value: false });
         callHost(this.#port, { port: 'outbox', method: 'discard', args: [] });
       },
       whenCommitted: async () => {

@@ -20,16 +20,22 @@ export class GuestOutbox {
   readonly port: GuestPort;
   readonly #stateKeys: readonly unknown[];
   #bufferedSends: OutboxSend[] = [];
+  /** Whether the host holds emitted events of the current dispatch, which it accepts together with the sends. */
+  #hasEmitted = false;
 
   constructor(id: string, port: GuestPort) {
     this.#stateKeys = [`actor.${id}`, finishedKey(id)];
     const call: GuestPort['call'] = (syncCall) => {
-      if (this.#bufferedSends.length === 0 || !this.#writesState(syncCall)) return port.call(syncCall);
+      if (this.#isEmpty || !this.#writesState(syncCall)) return port.call(syncCall);
       const result = port.call({ ...syncCall, dispatchSends: this.#bufferedSends });
-      if ('value' in result) this.#bufferedSends = [];
+      if ('value' in result) this.take();
       return result;
     };
     this.port = { ...port, call };
+  }
+
+  get #isEmpty(): boolean {
+    return this.#bufferedSends.length === 0 && !this.#hasEmitted;
   }
 
   #writesState({ port, method, args: [keyOrEntries] }: SyncCall): boolean {
@@ -60,14 +66,21 @@ export class GuestOutbox {
     else callHost(this.port, { port: 'outbox', method: 'send', args: [send] });
   }
 
-  /** Sends the events that are still buffered after a successful dispatch, which happens if it wrote no state. */
-  flush(): void {
-    if (this.#bufferedSends.length === 0) return;
-    callHost(this.port, { port: 'outbox', method: 'send', args: [], dispatchSends: this.#bufferedSends.splice(0) });
+  /** @throws if the events cannot be stored, so that their dispatch fails */
+  emit(events: readonly AnyEventObject[]): void {
+    callHost(this.port, { port: 'outbox', method: 'emit', args: [events.map((event) => encodeValue(event, 'event'))] });
+    this.#hasEmitted = true;
   }
 
-  /** Drops and returns the buffered events after a failed dispatch. */
-  discard(): readonly OutboxSend[] {
+  /** Sends the events that are still buffered after a successful dispatch, which happens if it wrote no state. */
+  flush(): void {
+    if (this.#isEmpty) return;
+    callHost(this.port, { port: 'outbox', method: 'send', args: [], dispatchSends: this.take() });
+  }
+
+  /** Removes and returns the buffered events, because their dispatch has ended. */
+  take(): readonly OutboxSend[] {
+    this.#hasEmitted = false;
     return this.#bufferedSends.splice(0);
   }
 }

@@ -15,7 +15,6 @@ import { createClock } from '../clock/clock.ts';
 import { FactBoard } from '../core/messaging/facts.ts';
 import { eventSourceOf } from '../core/messaging/recipient.ts';
 import type { Observer, RuntimeWorld } from '../core/runtimeWorld.ts';
-import { findUnstorable } from '../core/state/values.ts';
 import { board } from '../watchdog/activityBoard.ts';
 import { MemoStore } from '../world/memory.ts';
 import { createRandom } from '../world/random.ts';
@@ -56,8 +55,6 @@ export const createGuestWorld = (spec: GuestSpec, port: GuestPort): GuestWorld =
   const metrics = new GuestMetrics(clock, (batch) => port.send({ type: 'metrics', calls: batch }));
   const facts = new GuestFacts(spec, port);
   const observer: Observer = (event, view, takenTransitions, isEmitted = false) => {
-    const problem = isEmitted && spec.storesEmitted ? findUnstorable(event, 'event') : undefined;
-    if (problem !== undefined) return world.log.warn('event_unsendable', { unit: spec.id, error: problem });
     port.send({
       type: 'observed',
       event,

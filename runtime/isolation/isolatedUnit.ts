@@ -63,7 +63,6 @@ import { decodeValue } from '../core/state/values.ts';
 import { runInTrace, withTrace } from '../observability/traceCarrier.ts';
 import { DefinitionError } from '../options/definitionError.ts';
 import { type Activity, hungAfterMsDefault } from '../watchdog/activityBoard.ts';
-import { hasBroker } from '../world/world.ts';
 import { planLoad, recordLoad } from './codeVersion.ts';
 import { InFlightEvents, SubprocessTracker } from './guestResources.ts';
 import { GuestTasks } from './guestTasks.ts';
@@ -207,7 +206,7 @@ const buildGuestSpec = (
     keep,
     storesResult: options.storesResult === true,
     isTransactional: options.transaction !== undefined,
-    storesEmitted: options.transaction !== undefined && hasBroker(world),
+    storesEmitted: options.transaction?.storesEmitted === true,
   };
 };
 
@@ -537,6 +536,8 @@ export class IsolatedChild implements ChildHandle {
     };
     const outbox = {
       send,
+      emit: (events: readonly unknown[]) =>
+        transaction?.emit(events.map((event) => decodeValue(event) as AnyEventObject)),
       discard: () => transaction?.discardDispatch(),
       hasSpaceForDeadLetter: () => transaction?.hasSpaceForDeadLetter(),
     };

@@ -122,6 +122,8 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
   /** Replaced when the machine is started again after a failed restore. */
   #parts: InstanceParts;
   #observer: Observer | undefined;
+  /** The emitted events of the current dispatch, if the transaction stores them. */
+  #emittedEvents: AnyEventObject[] | undefined;
   #scheduleRunner: ScheduleRunner | undefined;
   #idempotencyKeys: IdempotencyKeys | undefined;
   /** Whether the restored state has overdue timers, which must fire before its tasks restart or an event is delivered. */
@@ -221,6 +223,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     this.#phase = 'stopping';
     this.environment.transaction?.discardDispatch();
     this.#announcements?.discard();
+    this.#emittedEvents = undefined;
     this.#parts.engine.existingTasks?.holdUncommitted();
     this.#parts.scope.close();
     this.executions?.detach(exit);
@@ -638,19 +641,29 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     return this.#observer !== undefined;
   }
 
-  /** Whether the engine must report emitted events: to an observer, or for a keyed actor to store them. */
+  /** Whether the engine must report emitted events: to an observer, or for the transaction to store them. */
   get wantsEmitted(): boolean {
-    return this.isObserved || this.environment.keyed !== undefined;
+    return this.isObserved || this.environment.transaction?.storesEmitted === true;
   }
 
   /** Called by the engine for each transition and each emitted event. */
   observe(...observation: Parameters<Observer>): void {
     const [event, , , isEmitted] = observation;
-    if (isEmitted === true) this.environment.keyed?.emit(event);
+    if (isEmitted === true && this.environment.transaction?.storesEmitted) {
+      this.#emittedEvents ??= [];
+      this.#emittedEvents.push(event);
+    }
     const observer = this.#observer;
     if (observer === undefined) return;
     if (this.#announcements === undefined) this.#notify(observer, observation);
     else this.#announcements.afterSave(() => this.#notify(observer, observation));
+  }
+
+  /** This waits for the end of the dispatch, because XState does not fail a machine whose listener throws. */
+  #storeEmittedEvents(): void {
+    const events = this.#emittedEvents;
+    this.#emittedEvents = undefined;
+    if (events !== undefined) this.environment.transaction?.emit(events);
   }
 
   #notify(observer: Observer, observation: Parameters<Observer>): void {
@@ -721,6 +734,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     try {
       this.#deliveries.current?.listener?.after(this.look(), true);
       this.#parts.engine.settleEndedTasks();
+      this.#storeEmittedEvents();
       if (keyed !== undefined) keyed.storeResult(this.look());
       else if (storesResult === true) storeFinalState(this, this.#stateSaver?.durable);
       this.#reportCancelledRetries(this.#stateSaver?.findCancelledRetries(this.#parts.engine, []) ?? []);
@@ -811,6 +825,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     if (this.#unpause !== undefined) return;
     try {
       this.#parts.engine.settleEndedTasks();
+      this.#storeEmittedEvents();
       this.#scheduleRunner?.stageForCurrentState();
       const cancelledEvents = saver.dispatched(this.#parts.engine);
       saver.durable?.flushStaged();

@@ -22,6 +22,10 @@ interface DispatchBoundary extends Admission {
   readonly turns?: TimeSlicing;
   /** Undefined in a thread or process, which ends with its instance. */
   readonly activation?: ActivationServices;
+  /** Whether listeners read the emitted events from the record. Those of a singleton on a local store do not. */
+  readonly storesEmitted: boolean;
+  /** Receives the emitted events of a dispatch, before its state is saved. @throws if they cannot be stored */
+  emit(events: readonly AnyEventObject[]): void;
   /** The machine has handled an event, a delay or a task result. The events that it sent belong in the next commit. */
   acceptDispatch(): void;
   /** The last dispatch has failed, so the events that it sent must be dropped. The instance may or may not exit. */
@@ -51,8 +55,6 @@ export interface KeyedTransaction extends DispatchBoundary {
   readonly key: string;
   /** Called before the machine gets an event, which its handler may change. */
   onReceived(event: AnyEventObject): void;
-  /** Receives an emitted event, in a dispatch that may still fail. */
-  emit(event: AnyEventObject): void;
   /** Stores the final state. If it throws, the actor crashes and keeps its last good state. */
   storeResult(view: MachineView): void;
 }

@@ -18,7 +18,6 @@
  */
 import type { AnyEventObject } from 'xstate';
 import { randomId } from '../../../protocol/bytes.ts';
-import { errorText } from '../../../protocol/errors.ts';
 import type { CommitWaiter, Ownership } from '../../../storage/actorStorage.ts';
 import { type Deferred, deferred } from '../../../timing/promises.ts';
 import { delay } from '../../../timing/waiting.ts';
@@ -691,16 +690,6 @@ export class Activation<R extends Runner> {
       () => {},
     );
     return marked.promise;
-  }
-
-  /** Adds an emitted event to the record. An event that cannot be stored is dropped, because nothing depends on it. */
-  emit(record: ActorRecord, event: AnyEventObject): void {
-    const { host, id } = this.#options;
-    try {
-      record.emit(event);
-    } catch (error) {
-      host.world.log.warn('event_unsendable', { unit: id, error: errorText(error) });
-    }
   }
 
   /** Reports work of the actor itself that has failed, such as a task or a timer, and stores its dead letter. */

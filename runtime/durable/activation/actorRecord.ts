@@ -83,7 +83,10 @@ export const deduplicationKeySuffix = '.heard';
 
 /** Whether the entry with this key suffix counts towards `#tableBytes`. */
 const countsAsTable = (suffix: string): boolean =>
-  suffix !== outboxSuffix && suffix !== historySuffix && suffix !== unstoredLettersSuffix;
+  suffix !== outboxSuffix &&
+  suffix !== historySuffix &&
+  suffix !== unstoredLettersSuffix &&
+  suffix !== emittedEventsKeySuffix;
 /** Whether an entry of the store describes attempts at events, and so is kept even if the actor does not exist. */
 const isAttemptEntry = (key: string): boolean =>
   key.endsWith(crashMarksSuffix) || key.endsWith(committedFailuresSuffix);
@@ -136,7 +139,7 @@ export class ActorRecord {
   #erasesOldVersions: boolean;
   /** Whether a batch has had an effect that a retry must not repeat, although the actor may not exist. */
   #hasEvidence: boolean;
-  /** The size of the deduplication tables and the emitted events at the last commit. */
+  /** The size of the deduplication tables at the last commit. */
   #tableBytes = 0;
   #releaseObservations: (() => void) | undefined;
 
@@ -185,7 +188,8 @@ export class ActorRecord {
     if (predecessor !== undefined) this.#emittedLog = predecessor.#emittedLog;
     else if (emitted !== undefined) this.#emittedLog = new EmittedEventLog(options.ownership.clock, emitted);
     this.history = options.openHistory?.(takeEntry(historySuffix));
-    const otherBytes = (): number => this.outbox.bytes + this.#tableBytes + this.requests.pagedBytes;
+    const otherBytes = (): number =>
+      this.outbox.bytes + this.newEmittedBytes + this.#tableBytes + this.requests.pagedBytes;
     const space = bytesMax === undefined ? undefined : { key: this.key, bytesMax, otherBytes };
     const onWrite = (): void => this.#markChanged();
     this.store =
@@ -342,10 +346,15 @@ export class ActorRecord {
     return storedFingerprint !== undefined && storedFingerprint !== fingerprint;
   }
 
-  /** Stores an event that the machine has emitted, for its listeners. @throws if the event cannot be stored */
-  emit(event: AnyEventObject): void {
+  /** The size of the emitted events that the next commit must hold. */
+  get newEmittedBytes(): number {
+    return this.#emittedLog?.newBytes ?? 0;
+  }
+
+  /** Stores events that the machine has emitted, for its listeners. @throws if they cannot be stored */
+  emit(events: readonly AnyEventObject[]): void {
     this.#emittedLog ??= new EmittedEventLog(this.#options.ownership.clock, undefined);
-    this.#emittedLog.add(event);
+    this.#emittedLog.add(events, (bytes) => this.store.checkSpace(bytes));
   }
 
   /** Adds the events that a successful dispatch has sent and emitted to the next commit. */
@@ -459,6 +468,7 @@ export class ActorRecord {
     if (this.hasProgressed) this.#progressedAtMs = this.#options.ownership.clock.now();
     this.hasProgressed = false;
     this.letters.beginCommit();
+    this.#emittedLog?.beginCommit();
     outbox.beginCommit();
     this.#releaseObservations = this.#options.observations?.prepareRelease();
     if (history !== undefined) history.isChanged = false;
@@ -497,6 +507,7 @@ export class ActorRecord {
     this.#releaseObservations?.();
     this.outbox.onCommitted();
     this.letters.onCommitted();
+    this.#emittedLog?.onCommitted();
     return this.history?.onCommitted(this.#options.onChange);
   }
 
@@ -528,7 +539,7 @@ export class ActorRecord {
     const addEntry = this.#addDeliveryEntries(entries);
     addEntry(historySuffix, this.history?.serialize());
     this.requests.serialize(addEntry);
-    addEntry(emittedEventsKeySuffix, this.#emittedLog?.serialize());
+    addEntry(emittedEventsKeySuffix, this.#emittedLog?.serialize(this.#freeBytesBeside(entries)));
     const { key, version, batches } = this;
     return {
       key,
@@ -539,6 +550,12 @@ export class ActorRecord {
       life: this.#life,
       atMs: this.#progressedAtMs,
     };
+  }
+
+  #freeBytesBeside(entries: ReadonlyMap<string, Uint8Array>): number {
+    let bytes = (this.#options.bytesMax ?? Number.POSITIVE_INFINITY) - this.requests.pagedBytes;
+    for (const [name, { length }] of entries) bytes -= name.length + length;
+    return bytes;
   }
 
   #snapshotOfRemnant(): RecordSnapshot {

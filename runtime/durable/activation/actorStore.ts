@@ -22,6 +22,7 @@ import { StateTooLargeError } from '../../core/errors.ts';
 import type { StateEntry } from '../../core/evolution/matchStored.ts';
 import { type TaskKeys, taskKeysSuffix } from '../../core/evolution/taskKeys.ts';
 import type { StagingStore } from '../../core/state/durable.ts';
+import { finishedKey } from '../../core/state/finished.ts';
 
 /** An encoded entry, or a value that has not been serialised yet with an upper bound of its size. */
 type Entry = Uint8Array | { readonly staged: StoreValue; readonly length: number };
@@ -181,8 +182,12 @@ export class ActorStore implements StagingStore {
 
   #set(name: string, entry: Entry): void {
     // An entry may always shrink, so that an actor whose record is full can make space.
-    if (this.#excessBytes(entry.length, name) > 0 && entry.length > (this.#encodeEntry(name)?.length ?? 0))
-      this.checkSpace(entry.length, name);
+    if (this.#excessBytes(entry.length, name) > 0 && entry.length > (this.#encodeEntry(name)?.length ?? 0)) {
+      // A singleton's running state gives way to its final state.
+      const isFinalState = name === this.#toRecordKey(finishedKey(this.#id));
+      this.checkSpace(entry.length, isFinalState ? this.#recordKey : name);
+      if (isFinalState) this.#entries.delete(this.#recordKey);
+    }
     this.#entries.set(name, entry);
   }
 

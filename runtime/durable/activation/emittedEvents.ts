@@ -4,9 +4,11 @@
  * versions of a record, so each event stays in it for a while. A listener that falls further behind misses events.
  */
 import type { AnyEventObject } from 'xstate';
+import { encodeCbor } from '../../../bus/codec.ts';
 import type { StoreValue } from '../../../storage/store.ts';
 import type { Clock } from '../../../timing/clock.ts';
-import { valueFromBytes, valueToBytes } from '../valueBytes.ts';
+import { encodeValue } from '../../core/state/values.ts';
+import { valueFromBytes } from '../valueBytes.ts';
 
 export const emittedEventsKeySuffix = '.emitted';
 
@@ -14,11 +16,19 @@ export const missedEventsReason = 'a listener fell behind, and the emitted event
 
 /** How long an event stays in the record. A watcher that has missed a write rereads the record within this time. */
 const retentionMs = 15_000;
-/** Every commit writes all retained events, so these limits bound the cost for a busy actor. */
+/**
+ * Every commit writes all retained events, so these limits bound the cost for a busy actor. They never drop an event
+ * before its own commit.
+ */
 const eventsMax = 1_000;
 const bytesMax = 64_000;
+/** An upper bound of what an entry adds to its encoded event. */
+const framingBytes = 16;
 
 type EmittedEntry = readonly [atMs: number, data: Uint8Array];
+
+const storedBytesOf = (entries: readonly EmittedEntry[]): number =>
+  entries.reduce((sum, [, { length }]) => sum + length + framingBytes, 0);
 
 /** The stored form of the log. It is a type alias, because an interface is not assignable to `StoreValue`. */
 type SerializedLog = {
@@ -35,7 +45,12 @@ export class EmittedEventLog {
   readonly #clock: Clock;
   readonly #sinceMs: number;
   #count: number;
-  #events: readonly EmittedEntry[];
+  /** The values of `#count` at the start of the latest commit, and of the latest one that has succeeded. */
+  #committingCount: number;
+  #committedCount: number;
+  /** The size of the events that have been accepted since the latest commit began. */
+  #acceptedBytes = 0;
+  #events: EmittedEntry[];
   /** The events of the current dispatch, which may still fail. */
   #currentDispatchEvents: EmittedEntry[] = [];
 
@@ -45,20 +60,33 @@ export class EmittedEventLog {
     this.#clock = clock;
     this.#sinceMs = sinceMs;
     this.#count = count;
-    this.#events = events;
+    this.#committingCount = count;
+    this.#committedCount = count;
+    this.#events = [...events];
   }
 
-  /** @throws if the event is not plain data, or is too large */
-  add(event: AnyEventObject): void {
-    const data = valueToBytes(event, 'event', bytesMax);
-    this.#currentDispatchEvents.push([Math.round(this.#clock.now()), data]);
+  /** The space that the next commit needs for its own events. Those of earlier commits give way. */
+  get newBytes(): number {
+    return this.#acceptedBytes + storedBytesOf(this.#currentDispatchEvents);
+  }
+
+  /**
+   * @param checkSpace throws if the record cannot grow by this many bytes
+   * @throws UnstorableError, StateTooLargeError
+   */
+  add(events: readonly AnyEventObject[], checkSpace: (bytes: number) => void): void {
+    const atMs = Math.round(this.#clock.now());
+    const entries = events.map((event): EmittedEntry => [atMs, encodeCbor(encodeValue(event, 'event'))]);
+    checkSpace(storedBytesOf(entries));
+    this.#currentDispatchEvents = this.#currentDispatchEvents.concat(entries);
   }
 
   /** Accepts the events of a dispatch that succeeded, and returns whether there were any. */
   acceptDispatch(): boolean {
     if (this.#currentDispatchEvents.length === 0) return false;
     this.#count += this.#currentDispatchEvents.length;
-    this.#events = [...this.#events, ...this.#currentDispatchEvents.splice(0)].slice(-eventsMax);
+    this.#acceptedBytes = this.newBytes;
+    for (const entry of this.#currentDispatchEvents.splice(0)) this.#events.push(entry);
     return true;
   }
 
@@ -66,12 +94,25 @@ export class EmittedEventLog {
     this.#currentDispatchEvents = [];
   }
 
-  serialize(): SerializedLog | undefined {
+  beginCommit(): void {
+    this.#committingCount = this.#count;
+    this.#acceptedBytes = 0;
+  }
+
+  onCommitted(): void {
+    this.#committedCount = this.#committingCount;
+  }
+
+  /** Returns the uncommitted events, and as many earlier ones as the limits and the record's free space allow. */
+  serialize(freeBytes: number): SerializedLog | undefined {
     const oldestMs = this.#clock.now() - retentionMs;
+    let count = 0;
     let bytes = 0;
     const lastDroppedIndex = this.#events.findLastIndex(([atMs, { length }]) => {
+      count++;
       bytes += length;
-      return atMs < oldestMs || bytes > bytesMax;
+      if (count <= this.#count - this.#committedCount) return false;
+      return atMs < oldestMs || count > eventsMax || bytes > Math.min(bytesMax, freeBytes - count * framingBytes);
     });
     this.#events = this.#events.slice(lastDroppedIndex + 1);
     return this.#count === 0 ? undefined : { sinceMs: this.#sinceMs, count: this.#count, events: this.#events };

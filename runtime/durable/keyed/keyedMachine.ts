@@ -102,6 +102,7 @@ interface CurrentDispatch {
 
 export class KeyedMachine implements Runner, RunOwner, ChildHooks {
   readonly kind = 'keyed';
+  readonly storesEmitted = true;
   record: ActorRecord;
   /** Reads the machine's state, timers and tasks from `record`, without running it. */
   stored: StoredMachine;
@@ -637,14 +638,14 @@ export class KeyedMachine implements Runner, RunOwner, ChildHooks {
     this.record.history?.onReceived(event);
   }
 
-  emit(event: AnyEventObject): void {
-    this.#options.activation.emit(this.record, event);
+  emit(events: readonly AnyEventObject[]): void {
+    this.record.emit(events);
   }
 
   /**
    * Stores the final state. An unstorable output is dropped and reported, so that the workflow does not run again.
    * @param reservedBytes the space to leave for the rest of the record
-   * @throws if the context cannot be stored
+   * @throws if the context cannot be stored, or the emitted events do not fit beside the final state
    */
   storeResult(view: MachineView, reservedBytes = 0): void {
     const { host, id, partition } = this.#options;
@@ -653,13 +654,19 @@ export class KeyedMachine implements Runner, RunOwner, ChildHooks {
     this.#hasNewResult = true;
     const retention = retentionOf({ atMs }, host.settings.keepMs, atMs);
     const state = finalStateOf(host.definition, view);
+    const limit = recordLimitOf(host.world) - reservedBytes;
+    const { key, newEmittedBytes } = this.record;
+    let encoded: unknown;
+    let bytes = 0;
     const error = storeWithFallbacks([state, withoutOutput(state)], (candidate) => {
-      const { value: encoded, bytesMax } = encodeWithSizeEstimate(candidate, '', stateStartDepth);
-      const limit = recordLimitOf(host.world) - reservedBytes;
-      const bytes = bytesMax > limit ? encodeCbor(encoded).length : bytesMax;
-      if (bytes > limit) throw new StateTooLargeError(this.record.key, { bytes, limit });
-      this.stored.finish(Object.assign(encoded as VisibleState, versionOf(host.definition), retention));
+      const { value, bytesMax } = encodeWithSizeEstimate(candidate, '', stateStartDepth);
+      encoded = value;
+      bytes = bytesMax + newEmittedBytes > limit ? encodeCbor(value).length : bytesMax;
+      if (bytes > limit) throw new StateTooLargeError(key, { bytes, limit });
     });
+    // An output that fits by itself must not be dropped to make space for emitted events.
+    if (bytes + newEmittedBytes > limit) throw new StateTooLargeError(key, { bytes: bytes + newEmittedBytes, limit });
+    this.stored.finish(Object.assign(encoded as VisibleState, versionOf(host.definition), retention));
     if (error === undefined) return;
     host.world.log.error('output_not_stored', { unit: id, why: errorText(error) });
     this.eventFailed(internalEnvelope(lostOutputEvent(error)), { reason: 'crashed', error: errorText(error) });

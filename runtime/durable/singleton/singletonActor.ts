@@ -24,6 +24,7 @@ import { type EventOutcome, externalEnvelope, ignored, isHandled } from '../../c
 import type { RuntimeWorld } from '../../core/runtimeWorld.ts';
 import { type ActorIncarnationOptions, createActorIncarnation } from '../../isolation/isolatedUnit.ts';
 import type { Backoff } from '../../options/backoff.ts';
+import { hasBroker } from '../../world/world.ts';
 import { Activation, type ActivationHost } from '../activation/activation.ts';
 import { ActorRecord, type PendingRecord, type RecordOptions } from '../activation/actorRecord.ts';
 import type { Awaitable } from '../activation/awaitable.ts';
@@ -290,9 +291,12 @@ export class SingletonActor implements MachineOwner {
     return this.activation.handle(receiveBatch({ ...batch, onDispatched }), { reply });
   }
 
-  /** Stores an emitted event with the state, for listeners in all processes. */
-  storeEmitted(event: AnyEventObject): void {
-    this.#runner.storeEmitted(event);
+  /** Does nothing, because the machine passes its emitted events to its transaction. */
+  storeEmitted(_event: AnyEventObject): void {}
+
+  /** On NATS, the listeners may be in any process. */
+  get storesEmitted(): boolean {
+    return hasBroker(this.#options.context.world);
   }
 
   /** The loaded state needs no commit, and the children that start next may read its facts. */

@@ -37,6 +37,7 @@ export interface MachineOwner extends Admission {
   readonly hooks: ChildHooks;
   /** Whether events may still begin, because the singleton is not exiting and this process owns it. */
   readonly acceptsEvents: boolean;
+  readonly storesEmitted: boolean;
   createMachine(runner: SingletonMachine): ChildHandle;
   /** Returns the recovery of the due work, if a process has died and that work may be to blame. */
   planRecovery(runner: SingletonMachine): Recovery<SingletonMachine> | undefined;
@@ -260,12 +261,12 @@ export class SingletonMachine implements Runner, SingletonTransaction, ChildHook
     return !this.record.letters.isFull;
   }
 
-  /** Stores an emitted event with the state, for listeners in all processes. */
-  storeEmitted(event: AnyEventObject): void {
-    this.#owner.activation.emit(this.record, event);
-    // An isolated machine does not report the end of a dispatch that a timer or task started, so add the event to the
-    // next commit now.
-    if (this.machine instanceof IsolatedChild && this.currentDispatch === undefined) this.record.acceptDispatch();
+  get storesEmitted(): boolean {
+    return this.#owner.storesEmitted;
+  }
+
+  emit(events: readonly AnyEventObject[]): void {
+    this.record.emit(events);
   }
 
   // ── ChildHooks ────────────────────────────────────────────────────────────
@@ -292,12 +293,15 @@ export class SingletonMachine implements Runner, SingletonTransaction, ChildHook
 
   /** Called when the current event has taken effect. */
   applied(): void {
-    this.record.acceptDispatch();
+    this.handled();
   }
 
-  /** Called when a machine in another thread or process has handled an event. */
+  /**
+   * Called when a machine in another thread or process has handled an event. Any pending emitted events are those of a
+   * later dispatch, whose blocking call has overtaken this message.
+   */
   handled(): void {
-    this.record.acceptDispatch();
+    this.record.outbox.acceptDispatch();
   }
 
   /** Called when a machine in another thread or process is about to exit. */

@@ -1,7 +1,9 @@
 /** An order whose payment takes time, and which can fail in every way that does not concern that payment. */
 
+import { vi } from 'vitest';
 import { type AnyActorRef, assign, emit, fromPromise, setup } from 'xstate';
 import { action, defineActor, delay, IsochronError, task } from '../../../../index.ts';
+import { EmittedEventLog } from '../../../../runtime/durable/activation/emittedEvents.ts';
 import type { Clock } from '../../../../timing/clock.ts';
 import type { Untyped } from '../randomMachines.ts';
 
@@ -59,7 +61,7 @@ const note = (field: string, getValue: (args: Untyped) => unknown) =>
   assign({ [field]: (args: Untyped) => [...args.context[field], getValue(args)] });
 const noteCancelled = note('cancelled', ({ context }) => context.current);
 const unstorable = assign({ junk: () => new (class Client {})() });
-/** The state fits into the record, but only the commit counts the emitted event. A local singleton stores none. */
+/** The state fits into the record, and `defineOrder` hides the emitted event until the commit. A local singleton stores none. */
 const oversizeCommit = [
   assign({ junk: () => 'x'.repeat(994_000) }),
   emit(() => ({ type: 'note', text: 'x'.repeat(63_000) })),
@@ -148,6 +150,8 @@ export const defineOrder = (options: OrderOptions): Untyped => {
       Object.assign(attempt, { isAborted: signal.aborted, endMs: clock.now() });
     }
   };
+  // Only the growth of the deduplication tables really escapes the checks of a dispatch, and that is hard to provoke.
+  vi.spyOn(EmittedEventLog.prototype, 'newBytes', 'get').mockReturnValue(0);
   const promise = fromPromise(({ input, signal }: Untyped) =>
     pay(input, signal, getClock(), () => input.parent.send({ type: 'progress', id: input.id })),
   );
