@@ -45,6 +45,7 @@ import {
   isEventHandled,
   logicOf,
   type Relay,
+  replaceTimersById,
   reportSelections,
   runningActorsOf,
   stopDescendants,
@@ -124,7 +125,10 @@ export class Engine {
     });
     (this.#actor.system as HostedSystem)[engineSymbol] = this;
     trackActors(this.#actor, onChildStart);
-    if (host.isSaved) this.#installInterceptor();
+    if (host.isSaved) {
+      this.#installInterceptor();
+      replaceTimersById(this.#actor);
+    }
     if (savedState === undefined) {
       this.#actor.subscribe(host);
       return;

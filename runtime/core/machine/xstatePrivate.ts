@@ -36,6 +36,7 @@ const internalPaths = [
   'system._snapshot._scheduledEvents',
   'system._unregister',
   'system.getSnapshot',
+  'system.scheduler.cancel',
   'system.scheduler.schedule',
 ];
 
@@ -287,6 +288,24 @@ export const sendLater = (
   delayMs: number,
   id: string,
 ): void => source.system.scheduler.schedule(source, target, event, delayMs, id);
+
+const scheduleSymbol = Symbol('schedule');
+type Scheduler = AnyActor['system']['scheduler'];
+type ReplacingScheduler = Scheduler & { readonly [scheduleSymbol]: Scheduler['schedule'] };
+
+function cancelAndSchedule(this: ReplacingScheduler, ...args: Parameters<Scheduler['schedule']>): void {
+  const [source, , , , id] = args;
+  if (id !== undefined) this.cancel(source, id);
+  this[scheduleSymbol](...args);
+}
+
+/**
+ * Makes a timer cancel its sender's pending timer with the same id. XState would run both but list only the later one,
+ * and would unlist that one too when the earlier one fires. A timer that is not listed cannot be saved.
+ */
+export const replaceTimersById = ({ system: { scheduler } }: AnyActor): void => {
+  Object.assign(scheduler, { [scheduleSymbol]: scheduler.schedule, schedule: cancelAndSchedule });
+};
 
 /** Returns a state node's transitions of every kind. */
 export const transitionsOf = (

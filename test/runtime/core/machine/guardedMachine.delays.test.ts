@@ -1,6 +1,6 @@
 /** A timer fires at its deadline: neither at once because its delay is not a number, nor late because of restarts. */
 import { describe, expect, test } from 'vitest';
-import { createMachine, enqueueActions, raise } from 'xstate';
+import { type AnyEventObject, createMachine, enqueueActions, raise } from 'xstate';
 import { kinds, restartable } from '../../../support/durable/restarts.ts';
 
 const due = { type: 'due' };
@@ -16,6 +16,23 @@ const orderWith = (unpaid: object) =>
   );
 
 describe.each(kinds)('a %s actor', (kind) => {
+  test.each([false, true])('replaces a pending timer by a new one with its id (restart: %s)', async (restarts) => {
+    const fired: string[] = [];
+    const plan = enqueueActions(({ event, enqueue }) => {
+      const { id, delay } = event as AnyEventObject;
+      enqueue.raise({ ...event, type: 'remind' }, { id, delay });
+    });
+    const remind = { actions: ({ event }: { event: AnyEventObject }) => void fired.push(event.name) };
+    const it = await restartable(kind, createMachine({ on: { plan: { actions: plan as never }, remind } }));
+    await it.send({ type: 'plan', name: 'replaced', id: 'a', delay: 1_000 });
+    await it.send({ type: 'plan', name: 'other', id: 'b', delay: 2_000 });
+    await it.send({ type: 'plan', name: 'latest', id: 'a', delay: 5_000 });
+    await it.run.clock.advance(3_000);
+    if (restarts) await it.restart();
+    await it.run.clock.advance(10_000);
+    expect(fired).toEqual(['other', 'latest']);
+  });
+
   test.each([
     ['a string', { after: { text: 'expired' } }],
     ['computed as undefined', { after: { unset: 'expired' } }],

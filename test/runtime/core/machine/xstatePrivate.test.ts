@@ -28,6 +28,7 @@ import {
   isInvokedChild,
   isObservableSnapshot,
   replaceLogic,
+  replaceTimersById,
   reserveIds,
   resumeSnapshotSync,
   runningActorsOf,
@@ -164,6 +165,16 @@ test('an actor system lists and schedules delayed events: `_scheduledEvents`, `s
   const [sent] = delayedSendsOf(actor);
   expect(sent).toMatchObject({ source: actor, target: actor, event: { type: 'back' }, delay: 70, id: 'mine' });
   expect(timers).toEqual([70]);
+});
+
+test('a delayed event can be made to cancel the one with its id: `scheduler.cancel`', () => {
+  const cleared: number[] = [];
+  const clock = { setTimeout: (_run: unknown, ms: number) => ms, clearTimeout: (ms: number) => cleared.push(ms) };
+  const actor = createActor(machine, { clock });
+  replaceTimersById(actor);
+  actor.start();
+  for (const delayMs of [70, 80, 90]) sendLater(actor, actor, { type: 'back' }, delayMs, 'mine');
+  expect([cleared, delayedSendsOf(actor).map(({ delay }) => delay)]).toEqual([[70, 80], [90]]);
 });
 
 test('an actor can be created from the class of another, and its logic replaced before it starts', () => {
