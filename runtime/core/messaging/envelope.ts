@@ -12,7 +12,7 @@ export interface Envelope {
   readonly event: AnyEventObject;
   /**
    * `external` is a caller or another actor. The other sources are the actor's own: a `schedule`, an `activity`, and
-   * `internal` for its timers, tasks and child machines, whose events `accepts` does not check.
+   * `internal` for its timers, tasks and child machines. `accepts` refuses only external events.
    */
   readonly source: 'external' | 'schedule' | 'activity' | 'internal';
   /** Identifies the event across retries and resends. The idempotency keys of its actions are derived from it. */
@@ -23,6 +23,8 @@ export interface Envelope {
   readonly isResent?: boolean | undefined;
   /** Set for a keyed actor or a singleton, whose senders must not be told that a rejected event was handled. */
   readonly needsTransition?: boolean | undefined;
+  /** Set for an event that may not create a keyed actor. */
+  readonly needsActor?: boolean | undefined;
   /** Whether the sender wants to know what the event did. A sender on this thread also sets `onReport`. */
   readonly wantsReport?: boolean | undefined;
   readonly onReport?: ReportListener | undefined;

@@ -62,6 +62,8 @@ export interface Batch {
   readonly scope?: string | undefined;
   /** The machine's input, in case this batch creates the actor. */
   readonly input?: unknown;
+  /** Whether the events are refused if the actor does not exist. Release 0.11 ignores this, and creates the actor. */
+  readonly needsActor?: boolean | undefined;
   /** Whether the sender wants to know what the batch's only event did. */
   readonly wantsReport?: boolean | undefined;
   /** Receives the result of each dispatch, with its report. Only the receiving process sets it. */
@@ -90,6 +92,7 @@ export const envelopeOf = (batch: Batch, index: number, deliveryId = eventIdOf(b
   receiver: batch.resent?.receiver,
   isResent: isResentDeadLetter(deliveryId),
   needsTransition: true,
+  needsActor: batch.needsActor,
   wantsReport: batch.onDispatched !== undefined,
 });
 
@@ -98,7 +101,7 @@ export const toOwnLetter = ({ event, source, id, receiver }: Envelope, failure: 
   ...failure,
   event: exposeCaller(event),
   receiver,
-  isInternal: source === 'internal' || source === 'schedule',
+  isInternal: source !== 'external',
   originalId: source === 'external' && requestEventPattern.test(id ?? '') ? id + deferredSuffix : id,
 });
 

@@ -3,6 +3,7 @@
  * the first event is checked against that state while no action, task or timer has run yet.
  */
 import type { AnyEventObject, AnyMachineSnapshot } from 'xstate';
+import { NoStateError } from '../../core/errors.ts';
 import type { DispatchResult } from '../../core/instance/dispatch.ts';
 import type { Instance } from '../../core/instance/instance.ts';
 import { isEventHandled, selectsTransition } from '../../core/machine/xstatePrivate.ts';
@@ -16,12 +17,16 @@ export const creationEvent: AnyEventObject = { type: 'xstate.init' };
 /** Returns the result of an event that an instance would not handle once started, or undefined if it may handle it. */
 export const findRefusal = (
   instance: Instance,
-  { event: sentEvent, source }: Envelope,
+  { event: sentEvent, needsActor, source }: Envelope,
   reply: PendingReply | undefined,
 ): DispatchResult | undefined => {
   const { definition, environment } = instance;
   // The timer or the task of a resent dead letter belonged to an earlier actor with this key.
   if (source === 'internal') return { outcome: ignored };
+  if (needsActor) {
+    reply?.recordError(new NoStateError(definition.name, environment.keyed?.key ?? ''));
+    return { outcome: ignored };
+  }
   const event = validateCopy(definition, sentEvent, environment.log, reply);
   if (event === undefined) return { outcome: failed('invalid') };
   const snapshot = instance.look() as AnyMachineSnapshot;

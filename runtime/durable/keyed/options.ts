@@ -49,7 +49,8 @@ export interface KeyedOptions<M extends AnyStateMachine = AnyStateMachine> exten
   readonly project?: Projection<M>;
   /**
    * Lets callers over HTTP and NATS create actors without an event, and validates the `input` that they pass. It is a
-   * Standard Schema, whose output the machine receives. By default, such calls are refused.
+   * Standard Schema, whose output the machine receives. By default, such calls are refused. With a schema, the events
+   * of those callers no longer create actors.
    */
   readonly acceptsInput?: Schema<unknown, unknown>;
   /**

@@ -61,7 +61,7 @@ interface QueuedEvent {
 
 type SendOptions = Pick<QueuedEvent, 'stored' | 'request' | 'call' | 'resent' | 'traceparent' | 'onReport'>;
 
-interface Call extends Pick<Batch, 'fingerprint' | 'input'> {
+interface Call extends Pick<Batch, 'fingerprint' | 'input' | 'needsActor'> {
   /** Whether the event only creates its actor. It is sent as an empty batch. */
   readonly isCreation?: boolean;
   /** Identifies the caller, whose request ids are kept apart from those of other callers. */
@@ -373,6 +373,7 @@ export class KeyedRouter {
     if (call !== undefined) batch.wantsResults = true;
     if (call !== undefined) batch.scope = call.scope;
     if (call?.fingerprint !== undefined) batch.fingerprint = call.fingerprint;
+    if (call?.needsActor) batch.needsActor = true;
     if (call?.input !== undefined) batch.input = call.input;
     if (resent?.input !== undefined) batch.input = resent.input;
     if (resent?.originalId !== undefined)

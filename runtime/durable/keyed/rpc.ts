@@ -75,6 +75,7 @@ const requestSchema = z.discriminatedUnion('do', [
     fingerprint: z.number().optional(),
     scope: z.string().optional(),
     input: z.unknown().optional(),
+    needsActor: z.boolean().optional(),
     traces: z.array(z.string()).optional(),
   }),
   z.object({ do: z.literal('expedite'), ...addressFields, depth: z.int().nonnegative() }),

@@ -2,13 +2,13 @@ import { describe, expect, test } from 'vitest';
 import { createMachine } from 'xstate';
 import { z } from 'zod';
 import { connect } from '../../../client/remote/index.ts';
-import { type Access, defineActor, type KeyedOptions } from '../../../index.ts';
+import { type Access, defineActor, type KeyedOptions, keyed } from '../../../index.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
-import { storageKinds } from '../../support/durable/deployment.ts';
+import { createDeployment, storageKinds } from '../../support/durable/deployment.ts';
 import { startGateway } from '../../support/web/gateway.ts';
 
-const machine = createMachine({ context: ({ input }) => ({ ...(input as object) }) });
-const tenant = defineActor({ name: 'tenant', machine, durable: { version: 1 } });
+const machine = createMachine({ context: ({ input }) => ({ ...(input as object) }), on: { touch: {} } });
+const tenant = defineActor({ name: 'tenant', machine, durable: { version: 1 }, operable: ['touch'] });
 const acceptsInput = z.object({ plan: z.enum(['free', 'pro']) });
 
 describe.each(storageKinds)('on %s', (kind) => {
@@ -21,7 +21,12 @@ describe.each(storageKinds)('on %s', (kind) => {
       HTTP: (input: unknown) => settle(app.actor('tenant', 'a').create(input)),
       NATS: (input: unknown) => settle(bus.ask('', 'tenant.create', { key: 'a', input }, { subject: 'tenant.create' })),
     };
-    return { create, peek: () => settle(system.peek(tenant, 'a')) };
+    const event = { type: 'touch' };
+    const send = {
+      HTTP: () => settle(app.actor('tenant', 'a').request(event)),
+      NATS: () => settle(bus.ask('', 'tenant.send', { key: 'a', event }, { subject: 'tenant.send' })),
+    };
+    return { create, send, system, settle, peek: () => settle(system.peek(tenant, 'a')) };
   };
 
   describe.each(['HTTP', 'NATS'] as const)('a caller over %s', (route) => {
@@ -35,6 +40,18 @@ describe.each(storageKinds)('on %s', (kind) => {
           view: { context: { plan: 'pro' } },
         });
       expect((await peek())?.context).toEqual({ plan: 'pro' });
+    });
+
+    test('cannot create an actor with an event if there is an `acceptsInput`, even after a deletion', async () => {
+      const { create, send, peek, system, settle } = await setUp({ acceptsInput });
+      for (const plan of ['pro', 'free']) {
+        expect(await send[route]()).toMatchObject({ outcome: 'refused', error: { code: 'NO_STATE', status: 404 } });
+        expect(await peek()).toBeUndefined();
+        await create[route]({ plan });
+        expect(await send[route]()).toMatchObject({ outcome: 'handled', view: { context: { plan } } });
+        await settle(system.forget(tenant, 'a'));
+      }
+      expect(await settle(system.actor(tenant, 'a').request({ type: 'touch' }))).toMatchObject({ outcome: 'handled' });
     });
 
     test('cannot create an actor without `acceptsInput`', async () => {
@@ -53,4 +70,12 @@ describe.each(storageKinds)('on %s', (kind) => {
     expect(await peek()).toBeUndefined();
     expect(await create.HTTP({ plan: 'free' })).toEqual({ outcome: 'handled' });
   });
+});
+
+test('the `acceptsInput` of the gateway also applies if another process runs the actor', async () => {
+  const deployment = createDeployment('a broker');
+  await deployment.start([keyed(tenant)], { name: 'worker' });
+  const { post, get } = await startGateway(tenant, {}, { acceptsInput, runsHere: false }, deployment);
+  expect(await post('a', { type: 'touch' })).toMatchObject({ httpStatus: 404, outcome: 'refused' });
+  expect(await get('a')).toMatchObject({ httpStatus: 404 });
 });
