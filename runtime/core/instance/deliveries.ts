@@ -68,6 +68,7 @@ export class Deliveries {
   #parse({ event, source }: Envelope, listener: DeliveryListener | undefined): AnyEventObject | undefined {
     const { definition, environment, storesDeadLetters } = this.#host;
     if (source === 'internal') return copyEvent(event);
+    if (source === 'activity') return validateEvent({ durable: definition.durable }, event);
     if (source === 'schedule') return validateEvent(definition, event) ?? event;
     const validate = storesDeadLetters && source === 'external' ? validateCopy : validateEvent;
     const parsed = validate(definition, event, environment.log, listener);

@@ -13,7 +13,7 @@ import { validateBySchema } from './userVerbs.ts';
  * if the event is invalid. A mismatch with the schema is also logged.
  */
 export const validateEvent = (
-  { accepts, durable }: Pick<AnyDefinition, 'accepts' | 'durable'>,
+  { accepts, durable }: { readonly [Name in 'accepts' | 'durable']?: AnyDefinition[Name] | undefined },
   event: AnyEventObject,
   log?: Log,
   listener?: { invalid(error: unknown): void },
