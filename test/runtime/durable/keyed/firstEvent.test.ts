@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { assign, createMachine, fromPromise, setup } from 'xstate';
+import { assign, createMachine, fromPromise, raise, setup } from 'xstate';
 import { z } from 'zod';
 import { action, defineActor, IsochronError, keyed } from '../../../../index.ts';
 import { createDeployment, type StorageKind, storageKinds } from '../../../support/durable/deployment.ts';
@@ -152,6 +152,30 @@ describe.each(storageKinds)('on %s', (kind) => {
         status: 'done',
         context: { total: 1 },
       });
+  });
+
+  test("the resent dead letter of a deleted actor's timer does not create the actor again", async () => {
+    let entryCount = 0;
+    const machine = createMachine({
+      entry: () => void entryCount++,
+      on: {
+        plan: { actions: raise({ type: 'remind' }, { delay: 10 }) },
+        remind: { actions: assign({ unstorable: () => () => {} }) },
+        close: '.closed',
+      },
+      initial: 'open',
+      states: { open: {}, closed: { type: 'final' } },
+    });
+    const user = defineActor({ name: 'user', machine, durable });
+    const { start, settle, clock } = createDeployment(kind);
+    const { system } = await start([keyed(user, { keepMs: 1_000 })]);
+    await settle(system.actor(user, 'a').send({ type: 'plan' }));
+    await clock.advance(1_000);
+    await settle(system.actor(user, 'a').send({ type: 'close' }));
+    await clock.advance(60_000);
+    expect(await settle(system.peek(user, 'a'))).toBeUndefined();
+    expect(await settle(system.deadLettersOf(user).resendAll())).toEqual({ handled: 0, left: 1 });
+    expect([entryCount, await settle(system.peek(user, 'a'))]).toEqual([1, undefined]);
   });
 
   test('an outbox event that the initial state does not take becomes a dead letter, and creates nothing', async () => {
