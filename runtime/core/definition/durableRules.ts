@@ -1,5 +1,5 @@
 /** Refuses the parts of a definition that could otherwise lose or repeat a side effect, or compute a wrong state. */
-import type { AnyStateMachine } from 'xstate';
+import type { AnyStateMachine, AnyStateNode } from 'xstate';
 import { DefinitionError } from '../../options/definitionError.ts';
 import { actionNameOf, actionsOf } from '../evolution/machineActions.ts';
 import { findJobLogic } from '../machine/taskLogic.ts';
@@ -33,24 +33,58 @@ export const requireIndexableFields = (actor: string, { config }: AnyStateMachin
   }
 };
 
-/** @throws DefinitionError for a name without an implementation. XState would skip the action, or never start the actor. */
-export const requireImplementations = (actor: string, machine: AnyStateMachine): void => {
-  const refusal = (part: string) =>
-    new DefinitionError(
-      actor,
-      'machine',
-      `uses ${part}, but does not implement it. Correct the name, or add it to setup()`,
-    );
+const unimplementedError = (actor: string, part: string): DefinitionError =>
+  new DefinitionError(
+    actor,
+    'machine',
+    `uses ${part}, but does not implement it. Correct the name, or add it to setup()`,
+  );
+
+const requireActor = (actor: string, machine: AnyStateMachine, src: unknown): void => {
+  if (typeof src === 'string' && findLogic(machine, src) === undefined)
+    throw unimplementedError(actor, `the actor '${src}'`);
+};
+
+/** @throws DefinitionError if the machine does not implement this action, or the actor that the action spawns */
+export const requireAction = (actor: string, machine: AnyStateMachine, action: unknown): void => {
+  const name = actionNameOf(action);
+  if (name !== undefined && machine.implementations.actions[name] === undefined)
+    throw unimplementedError(actor, `the action '${name}'`);
+  requireActor(actor, machine, builtInActionOf(action)?.src);
+};
+
+const transitionKeys = ['target', 'guard', 'actions', 'reenter', 'description', 'meta'];
+
+/**
+ * @throws DefinitionError for a name without an implementation, or an unknown key of a transition. XState would skip the
+ * action, never start the actor, or take the transition without its guard.
+ */
+export const requireKnownNames = (actor: string, machine: AnyStateMachine): void => {
   for (const member of machinesWithin(machine)) {
-    for (const action of actionsOf(member)) {
-      const name = actionNameOf(action);
-      if (name !== undefined && member.implementations.actions[name] === undefined)
-        throw refusal(`the action '${name}'`);
+    for (const action of actionsOf(member)) requireAction(actor, member, action);
+    for (const node of stateNodesOf(member.root)) {
+      for (const { src } of node.invoke) requireActor(actor, member, src);
+      const key = declaredTransitionKeysOf(node).find((name) => !transitionKeys.includes(name));
+      if (key === undefined) continue;
+      const problem = `has a transition in '${node.id}' with the key '${key}', which XState 5 ignores`;
+      throw new DefinitionError(actor, 'machine', `${problem}. Use only ${transitionKeys.join(', ')}`);
     }
-    for (const { src } of stateNodesOf(member.root).flatMap(({ invoke }) => invoke))
-      if (typeof src === 'string' && findLogic(member, src) === undefined) throw refusal(`the actor '${src}'`);
   }
 };
+
+/** XState adds its own keys to the transitions that it builds, so these are read from the state's configuration. */
+const declaredTransitionKeysOf = ({ config }: AnyStateNode): readonly string[] =>
+  [
+    ...Object.values({ ...config.on }),
+    ...Object.values({ ...config.after }),
+    ...[config.invoke ?? []].flat().flatMap(({ onDone, onError, onSnapshot }) => [onDone, onError, onSnapshot]),
+    config.initial,
+    config.always,
+    config.onDone,
+    config.route,
+  ]
+    .flat()
+    .flatMap((transition) => (typeof transition === 'object' ? Object.keys({ ...transition }) : []));
 
 export const asyncActionError = (actor: string, field: string, name: string): DefinitionError =>
   new DefinitionError(

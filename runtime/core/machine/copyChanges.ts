@@ -22,9 +22,77 @@ const isObject = (value: unknown): value is object => typeof value === 'object' 
 export const copyChanges = <T>(value: T, previous?: unknown): T =>
   value === previous || !isObject(value) ? value : (new ChangeCopier().copy(value, previous, 0) as T);
 
+/**
+ * Notes which objects a context holds. The returned function replaces each object that has since been put into the
+ * context in place with a copy.
+ * @param sharedFields the top-level fields whose objects are not copied
+ */
+export const trackInsertions = (context: Fields, sharedFields: readonly string[]): (() => void) => {
+  const ownedObjects: object[] = [];
+  const visitAll = (visit: (part: object) => object): void => {
+    mapFields(context, visit, sharedFields);
+    // The limit ends a circular context, which the encoder will refuse.
+    for (const object of ownedObjects) if (ownedObjects.length < itemsMax) mapParts(object, visit);
+  };
+  visitAll((part) => {
+    ownedObjects.push(part);
+    return part;
+  });
+  return () => {
+    let index = 0;
+    let copier: ChangeCopier | undefined;
+    // A set of the objects is slow to build, and is not needed while they appear in the same order as before.
+    visitAll((part) => {
+      if (part === ownedObjects[index++]) return part;
+      copier ??= new ChangeCopier(ownedObjects);
+      return copier.copy(part, undefined, 0) as object;
+    });
+  };
+};
+
+const mapFields = (fields: Fields, map: (part: object) => object, skippedNames?: readonly string[]): void => {
+  for (const name in fields) {
+    const part = fields[name];
+    const mapped = isObject(part) && !skippedNames?.includes(name) ? map(part) : undefined;
+    if (mapped !== undefined && mapped !== part) Reflect.set(fields, name, mapped);
+  }
+};
+
+/** Replaces the objects directly inside a container. It writes only what has changed, because the rest may be frozen. */
+const mapParts = (container: object, map: (part: object) => object): void => {
+  if (Array.isArray(container)) mapItems(container, map);
+  else if (isPlainObject(container)) mapFields(container as Fields, map);
+  else if (isMap(container) || isSet(container)) {
+    const keys = [...container.keys()];
+    const items = isMap(container) ? [...container.values()] : [];
+    if (mapItems(keys, map) + mapItems(items, map) === 0) return;
+    // A new key keeps its position only if all entries are added again.
+    container.clear();
+    for (const [index, key] of keys.entries())
+      if ('add' in container) container.add(key);
+      else container.set(key, items[index]);
+  }
+};
+
+/** Returns how many items it has replaced. */
+const mapItems = (items: unknown[], map: (part: object) => object): number => {
+  let replacedCount = 0;
+  for (let index = 0; index < items.length; index++) {
+    const item = items[index];
+    const mapped = isObject(item) ? map(item) : undefined;
+    if (mapped !== undefined && mapped !== item && Reflect.set(items, index, mapped)) replacedCount++;
+  }
+  return replacedCount;
+};
+
 class ChangeCopier {
   readonly #copies = new Map<object, unknown>();
   #itemCount = 0;
+
+  /** @param ownedObjects are never copied */
+  constructor(ownedObjects: readonly object[] = []) {
+    for (const object of ownedObjects) this.#copies.set(object, object);
+  }
 
   copy(value: unknown, previous: unknown, depth: number): unknown {
     if (value === previous || !isObject(value) || depth > depthMax) return value;

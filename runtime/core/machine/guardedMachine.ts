@@ -4,13 +4,13 @@
  * instances from sharing parts of their contexts, and watches the promises that actions return.
  */
 import type { AnyStateMachine } from 'xstate';
-import { asyncActionError } from '../definition/durableRules.ts';
+import { asyncActionError, requireAction, requireKnownNames } from '../definition/durableRules.ts';
 import { isMachine, stateNodesOf } from '../definition/machineNames.ts';
 import { isAsyncFunction, requireSynchronous, toSynchronous } from '../definition/synchronous.ts';
 import { originalMachines } from '../state/actorSources.ts';
 import { checkUnstoredFields } from '../state/unstoredFields.ts';
 import { isData } from '../state/values.ts';
-import { copyChanges } from './copyChanges.ts';
+import { copyChanges, trackInsertions } from './copyChanges.ts';
 import { deepCopy } from './deepCopy.ts';
 import {
   type BuiltInAction,
@@ -57,9 +57,13 @@ export const copyWithSafetyChecks = (
   const wrapAction = <T>(action: T, name?: unknown): T => {
     const builtIn = builtInActionOf(action);
     // `enqueueActions` chooses its actions at run time, so `defineActor` has not seen them.
+    requireAction(machine.id, machine, action);
     if (unstoredFields !== undefined && isAsyncFunction(builtIn?.collect ?? action))
       throw asyncActionError(machine.id, 'machine', (action as CustomAction).name || 'inline');
-    if (builtIn?.collect !== undefined) return withWrappedQueue(builtIn, wrapAction) as T;
+    if (builtIn?.collect !== undefined) {
+      const collect = unstoredFields ? withCopiedInsertions(builtIn.collect, unstoredFields) : builtIn.collect;
+      return withWrappedQueue(builtIn, collect, wrapAction) as T;
+    }
     if (builtIn?.delay !== undefined) return withCheckedDelay(machine, builtIn) as T;
     if (builtIn?.assignment !== undefined) {
       const checked = withCheckedAssignment(builtIn);
@@ -67,7 +71,7 @@ export const copyWithSafetyChecks = (
     }
     if (unstoredFields === undefined || typeof action !== 'function' || builtIn !== undefined) return action;
     return withWatchedResult(
-      action as CustomAction,
+      withCopiedInsertions(action as CustomAction, unstoredFields),
       typeof name === 'string' ? name : action.name,
       effects.runOwnAction,
     ) as T;
@@ -115,7 +119,10 @@ const spawnedMachineCache = new WeakMap<AnyStateMachine, AnyStateMachine>();
 /** Adds the safety checks to a machine that was passed inline to `spawn`, and so could not be copied in advance. */
 const wrapSpawnedMachine = (logic: unknown, bindEffects: EffectBinder): unknown => {
   if (!isMachine(logic) || originalMachines.has(logic)) return logic;
-  if (!spawnedMachineCache.has(logic)) spawnedMachineCache.set(logic, copyWithSafetyChecks(logic, [], bindEffects));
+  if (!spawnedMachineCache.has(logic)) {
+    requireKnownNames(logic.id, logic);
+    spawnedMachineCache.set(logic, copyWithSafetyChecks(logic, [], bindEffects));
+  }
   return spawnedMachineCache.get(logic);
 };
 
@@ -150,9 +157,13 @@ const withCheckedAssignment = (action: BuiltInAction): BuiltInAction =>
     : action;
 
 /** Applies the safety checks to the guards and actions that an `enqueueActions` chooses at run time. */
-const withWrappedQueue = (action: BuiltInAction, wrapAction: (action: unknown) => unknown): unknown =>
+const withWrappedQueue = (
+  action: BuiltInAction,
+  collect: NonNullable<BuiltInAction['collect']>,
+  wrapAction: (action: unknown) => unknown,
+): unknown =>
   withProperties(action, {
-    collect: (args, params) => action.collect?.({ ...args, check: (guard) => args.check(checkedGuard(guard)) }, params),
+    collect: (args, params) => collect({ ...args, check: (guard) => args.check(checkedGuard(guard)) }, params),
     resolve: (...args) => {
       const [snapshot, params, actions] = action.resolve(...args);
       return [snapshot, params, actions?.map((enqueued) => wrapAction(enqueued))];
@@ -173,6 +184,31 @@ const withCopiedValues = (action: BuiltInAction, unstoredFields: readonly string
       return result;
     },
   });
+
+/**
+ * Makes an action copy the objects that it puts into the context in place. That takes two passes over the context, so an
+ * action that never reads its context is spared.
+ */
+const withCopiedInsertions = <Args extends object>(
+  action: (args: Args, params: unknown) => unknown,
+  unstoredFields: readonly string[],
+): typeof action => {
+  const wrapper: typeof action = (args, params) => {
+    const { context } = args as { readonly context?: Fields };
+    let copyInsertions: (() => void) | undefined;
+    const trackedArgs = {
+      ...args,
+      get context() {
+        copyInsertions ??= context && trackInsertions(context, unstoredFields);
+        return context;
+      },
+    };
+    const result = action(trackedArgs, params);
+    copyInsertions?.();
+    return result;
+  };
+  return Object.defineProperty(wrapper, 'name', { value: action.name });
+};
 
 type CustomAction = (args: { readonly system: object }, params: unknown) => unknown;
 

@@ -8,6 +8,7 @@ import { isPromiseLike } from '../../../timing/promises.ts';
 import type { AnyDefinition } from '../../core/definition/define.ts';
 import type { Replying, RequestError } from '../../core/definition/replies.ts';
 import type { DeliveryListener } from '../../core/instance/dispatch.ts';
+import { copyChanges } from '../../core/machine/copyChanges.ts';
 import type { MachineView } from '../../core/machine/view.ts';
 import { repliesBytesMax } from '../activation/outcomes.ts';
 import { valueToBytes } from '../valueBytes.ts';
@@ -53,10 +54,18 @@ export class PendingReply implements DeliveryListener {
     const event = this.#event;
     const { replies, errors } = this.#definition;
     this.isRefused ||= !isHandled;
-    const result = findEventFunction(this.isRefused ? errors : replies, event)?.({ value, context, output, event });
+    const compute = findEventFunction(this.isRefused ? errors : replies, event);
+    const result = compute?.({ value, context: this.isRefused ? this.#copyContext(context) : context, output, event });
     if (isPromiseLike(result))
       throw new TypeError(`the reply to '${event.type}' is a promise: invoke a task instead, and wait with \`until\``);
     this.data = result === undefined ? undefined : encodeReply(result);
+  }
+
+  /** A refusal saves nothing, so a change that `errors` made in place would be stored with a later event. */
+  #copyContext(context: unknown): unknown {
+    const unstoredFields = this.#definition.durable?.except ?? [];
+    const sharedParts = Object.entries(context as object).filter(([name]) => unstoredFields.includes(name));
+    return copyChanges(context, Object.fromEntries(sharedParts));
   }
 
   /** Records the error that ended the dispatch. Returns true if it is a business error. */

@@ -39,10 +39,58 @@ test.each<[string, AnyStateMachine, string]>([
   ['an entry action', createMachine({ entry: 'notfy' }), "the action 'notfy'"],
   ["a transition's action", createMachine({ on: { pay: { actions: { type: 'notfy' } } } }), "the action 'notfy'"],
   ['an invoked actor', createMachine({ invoke: { src: 'pya' } }), "the actor 'pya'"],
+  ['a spawned actor', createMachine({ entry: spawnChild('pya') }), "the actor 'pya'"],
   ["a child's action", createMachine({ invoke: { src: createMachine({ exit: 'notfy' }) } }), "the action 'notfy'"],
-])('%s without an implementation is refused', (_, machine, part) => {
-  expect(() => define(machine)).toThrow(`uses ${part}, but does not implement it`);
-  expect(() => define(machine, {})).not.toThrow();
+])('%s without an implementation is refused for every actor', (_, machine, part) => {
+  for (const kind of [{ durable }, {}])
+    expect(() => define(machine, kind)).toThrow(`uses ${part}, but does not implement it`);
+});
+
+const callback = fromCallback(() => {});
+
+test.each<[string, (transition: object) => object]>([
+  ['`on`', (pay) => ({ on: { pay } })],
+  ['a later branch', (branch) => ({ on: { pay: [{ guard: () => false }, branch] } })],
+  ['`always`', (always) => ({ always })],
+  ['`after`', (transition) => ({ after: { 5: transition } })],
+  ['`initial`', (transition) => ({ initial: { target: 'b', ...transition }, states: { b: {} } })],
+  ['`onDone` of a state', (onDone) => ({ onDone })],
+  ['`route`', (route) => ({ id: 'a', route })],
+  ['`onDone` of a child', (onDone) => ({ invoke: { src: callback, onDone } })],
+  ['`onError`', (onError) => ({ invoke: [{ src: callback, onError }] })],
+  ['`onSnapshot`', (onSnapshot) => ({ invoke: { src: callback, onSnapshot } })],
+  ['a child machine', (pay) => ({ invoke: { src: createMachine({ on: { pay } }) } })],
+])('a transition in %s may have only the keys that XState reads', (_, createState) => {
+  const defineWith = (transition: object, kind: object) => () =>
+    define(createMachine({ initial: 'a', states: { a: createState(transition) } }), kind);
+  for (const kind of [{ durable }, {}]) {
+    // The development build of XState refuses `cond` itself, so the message is not checked further.
+    expect(defineWith({ cond: () => false }, kind)).toThrow('cond');
+    for (const key of ['action', 'in', 'delay'])
+      expect(defineWith({ [key]: 1 }, kind)).toThrow(`with the key '${key}', which XState 5 ignores`);
+    const valid = { guard: () => false, actions: [], reenter: true, description: 'Pays.', meta: {} };
+    expect(defineWith(valid, kind)).not.toThrow();
+  }
+});
+
+test.each<[string, unknown, string]>([
+  ['an action', 'notfy', "the action 'notfy'"],
+  ['an action with parameters', { type: 'notfy', params: 1 }, "the action 'notfy'"],
+  ['an actor', spawnChild('pya'), "the actor 'pya'"],
+  ['the machine of a new child', spawnChild(createMachine({ on: { pay: { action: 'notify' } as never } })), "'action'"],
+])('an event fails if it enqueues %s with an unknown name', async (_, enqueued, part) => {
+  const actions = enqueueActions(({ enqueue }) => enqueue(enqueued as never));
+  const it = await restartable('keyed', createMachine({ on: { pay: { actions } } }));
+  expect(await it.settled(it.ref().request({ type: 'pay' }))).toMatchObject({ outcome: 'failed', reason: 'crashed' });
+  const { letters } = await it.system().deadLettersOf(it.definition()).list();
+  expect(letters.map(({ error }) => error)).toEqual([expect.stringContaining(part)]);
+});
+
+test('an unknown name in `enqueueActions` also crashes an actor that is not durable', async () => {
+  const machine = createMachine({ on: { pay: { actions: enqueueActions(({ enqueue }) => enqueue('notfy')) } } });
+  const it = await restartable('durable', machine, { durable: undefined } as never);
+  await it.send('pay');
+  expect(it.system().deadLetters().letters).toMatchObject([{ reason: 'crashed', event: { type: 'pay' } }]);
 });
 
 test('jobs and callbacks need no listing', () => {

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { assign, createMachine, enqueueActions } from 'xstate';
 import { defineActor, keyed, type PersistedState } from '../../../../index.ts';
-import { copyChanges } from '../../../../runtime/core/machine/copyChanges.ts';
+import { copyChanges, trackInsertions } from '../../../../runtime/core/machine/copyChanges.ts';
 import { createDeployment } from '../../../support/durable/deployment.ts';
 import { kinds, restartable } from '../../../support/durable/restarts.ts';
 
@@ -98,4 +98,46 @@ test('a value that replaces a class instance neither runs its getters nor shares
   const copy = copyChanges(value, previous);
   expect(copy).toEqual(value);
   expect(copy.details).not.toBe(previous.details);
+});
+
+test('objects that are put into a context in place are copied, and the others keep their identity', () => {
+  const [owned, constant] = [Object.freeze({ parts: Object.freeze([{}]) }), { members: ['ann'] }];
+  const context = {
+    field: {} as object,
+    nested: { list: [owned] as object[] },
+    map: new Map<unknown, unknown>([['owned', owned]]),
+    set: new Set<unknown>(),
+    cache: [] as object[],
+  };
+  const copyInsertions = trackInsertions(context, ['cache']);
+  context.field = { owned, constant };
+  context.nested.list.unshift(constant);
+  context.map.set(constant, constant).set('last', 1);
+  context.set.add(constant).add(Number.NaN);
+  context.cache.push(constant);
+  const expected = structuredClone(context);
+  copyInsertions();
+  expect(context).toEqual(expected);
+  const nameOf = (value: unknown): unknown =>
+    new Map<unknown, string>([
+      [owned, 'same'],
+      [constant, 'shared'],
+      [context.nested.list[0], 'copy'],
+    ]).get(value) ?? value;
+  const { field, nested, map, set, cache } = context;
+  expect([Object.values(field), nested.list, [...map].flat(), [...set], cache].map((list) => list.map(nameOf))).toEqual(
+    [
+      ['same', 'copy'],
+      ['copy', 'same'],
+      ['owned', 'same', 'copy', 'copy', 'last', 1],
+      ['copy', Number.NaN],
+      ['shared'],
+    ],
+  );
+});
+
+test('tracking the insertions into a circular context ends', () => {
+  const children: object[] = [];
+  for (let count = 0; count < 10_000; count++) children.push(children);
+  expect(trackInsertions({ children }, [])).not.toThrow();
 });

@@ -6,6 +6,7 @@ import {
   type AnyStateMachine,
   assign,
   createMachine,
+  enqueueActions,
   sendParent,
   setup,
   spawnChild,
@@ -45,4 +46,40 @@ test('a cache that a factory puts into an unstored field stays shared', async ()
   const cached = defineActor({ name: 'cached', machine, durable: { version: 1, except: ['cache'] } });
   const { system } = await createDeployment('a local store').start([actor(cached)]);
   expect((await system.actor(cached).snapshot()).context.cache).toBe(cache);
+});
+
+type Team = { context: { roles: { members: string[] }[] } };
+const teamWith = (config: object): AnyStateMachine => createMachine({ context: { roles: [] }, ...config });
+
+test.each<[string, (addRole: (args: Team) => void, join: (args: Team) => void) => object]>([
+  ['an action', (addRole, join) => ({ on: { go: { actions: [addRole, join] } } })],
+  ['an entry action', (addRole, join) => ({ entry: addRole, on: { go: { actions: join } } })],
+  ['`enqueueActions`', (addRole, join) => ({ on: { go: { actions: [enqueueActions(addRole), join] } } })],
+  ["a child's action", (addRole, join) => ({ invoke: { src: teamWith({ entry: [addRole, join] }) }, on: { go: {} } })],
+])('a constant that %s puts into the context in place is copied before the next action', async (_, createConfig) => {
+  const role = { members: [] };
+  const sizes: unknown[] = [];
+  const machine = teamWith(
+    createConfig(
+      ({ context }) => void context.roles.push(role),
+      ({ context }) => void sizes.push(context.roles[0]?.members.push('lead')),
+    ),
+  );
+  const team = defineActor({ name: 'team', machine, durable: { version: 1 } });
+  const { start, settle } = createDeployment('a local store');
+  const { system } = await start([keyed(team)]);
+  for (const key of ['red', 'blue']) await settle(system.actor(team, key).send({ type: 'go' }));
+  expect([sizes, role]).toEqual([[1, 1], { members: [] }]);
+});
+
+test('a change that `errors` makes in place does not outlast the refusal', async () => {
+  const machine = teamWith({ on: { go: {}, leave: { guard: () => false } } });
+  const leave = ({ context }: Team) => ({ code: 'NO', message: String(context.roles.push({ members: [] })) });
+  const team = defineActor({ name: 'team', machine, durable: { version: 1 }, errors: { leave } });
+  const { start, settle } = createDeployment('a local store');
+  const { system } = await start([keyed(team)]);
+  const ref = system.actor(team, 'red');
+  await settle(ref.send({ type: 'go' }));
+  expect(await settle(ref.request({ type: 'leave' }))).toMatchObject({ error: { code: 'NO' } });
+  expect((await settle(ref.snapshot())).context).toEqual({ roles: [] });
 });
