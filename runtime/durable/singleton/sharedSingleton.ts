@@ -297,9 +297,6 @@ export class SharedSingleton implements ChildHandle {
         committedRecord = record;
       });
     };
-    const observer: Observer = (event, _view, _taken, isEmitted) => {
-      if (isEmitted === true) actor.storeEmitted(event);
-    };
     const actor: SingletonActor = new SingletonActor({
       ...this.#settings,
       context,
@@ -312,7 +309,7 @@ export class SharedSingleton implements ChildHandle {
       settledOriginsMax,
       hangWatch: this.#hangWatch,
       write: ({ record }) => commit(toSingletonRecord(name, record as KeyedRecord, limit), lastOutcomeOf(record)),
-      createWorldOverrides: (recordStore) => ({ store: recordStore, observerOf: () => observer }),
+      createWorldOverrides: (recordStore) => ({ store: recordStore, observerOf: () => undefined }),
       onEnding: () => consumerAbort.abort(),
     });
     this.#actor = actor;

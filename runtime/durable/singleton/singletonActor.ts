@@ -291,9 +291,6 @@ export class SingletonActor implements MachineOwner {
     return this.activation.handle(receiveBatch({ ...batch, onDispatched }), { reply });
   }
 
-  /** Does nothing, because the machine passes its emitted events to its transaction. */
-  storeEmitted(_event: AnyEventObject): void {}
-
   /** On NATS, the listeners may be in any process. */
   get storesEmitted(): boolean {
     return hasBroker(this.#options.context.world);
