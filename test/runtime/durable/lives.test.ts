@@ -4,14 +4,19 @@
  */
 import { describe, expect, test } from 'vitest';
 import { storageKinds } from '../../support/durable/deployment.ts';
-import { checkSeed, runScenario } from '../../support/durable/lives/driver.ts';
+import { runScenario } from '../../support/durable/lives/driver.ts';
 import type { Step } from '../../support/durable/lives/scenario.ts';
+import { checkSeed, checkSeedAtLimits } from '../../support/durable/lives/seeds.ts';
 
 const seeds = Array.from({ length: 24 }, (_, index) => index + 1);
 
 describe.each(storageKinds)('on %s', (kind) => {
   test.each(seeds)('every call and read fits the model, with seed %i', async (seed) =>
     expect(await checkSeed(kind, seed)).toBe(''),
+  );
+
+  test.each(seeds.slice(0, 8))('nothing that was acknowledged is lost at a limit, with seed %i', async (seed) =>
+    expect(await checkSeedAtLimits(kind, seed)).toBe(''),
   );
 
   test.each<[string, Step[]]>([

@@ -1,40 +1,25 @@
 /** Runs a scenario in virtual time, on SQLite or the simulated broker. */
-import { ChildStartError } from '../../../../runtime/core/errors.ts';
-import { createSeededRandom } from '../../../../runtime/world/random.ts';
-import { createDeployment, type StorageKind } from '../deployment.ts';
+import type { StorageKind } from '../deployment.ts';
 import { createApplication } from './application.ts';
 import { jobMs, keepMs, ringMs, textOf, type View } from './model.ts';
-import { type Entry, Recorder } from './recorder.ts';
+import type { Entry } from './recorder.ts';
 import type { AccountEvent, Action, ActorName, Scenario } from './scenario.ts';
-import { actorNames, jobIds, keys, longestDelayMs, scenarioOf, shrink } from './scenario.ts';
-import { faultyBroker, faultySqlite } from './stores.ts';
+import { actorNames, jobIds, keys, longestDelayMs } from './scenario.ts';
+import { createTestbed } from './testbed.ts';
 
 const jobStateOf = ({ state }: { state: string }) => (['waiting', 'running'].includes(state) ? 'working' : state);
 
 /** Returns a description of each way in which the run differs from the model. */
 export const runScenario = async (kind: StorageKind, scenario: Scenario): Promise<readonly string[]> => {
-  const { clock, server, start, settle } = createDeployment(kind);
+  const { clock, stamp, recorder, latenessMs, start } = createTestbed(kind, scenario);
   const originMs = clock.now();
-  let lastStamp = 0;
-  /** Returns the time, with a fraction that orders what happens in the same millisecond. */
-  const stamp = (): number => {
-    lastStamp = Math.max(clock.elapsed(), lastStamp + 2 ** -16);
-    return lastStamp;
-  };
-  const isBroker = kind === 'a broker';
-  const { latencyMs, evicts, steps } = scenario;
-  const storage = isBroker ? faultyBroker(server, stamp, latencyMs) : faultySqlite(clock, stamp, latencyMs);
-  const recorder = new Recorder(stamp, storage);
+  const { steps } = scenario;
   const { faults, violations, doneByMs } = recorder;
   const { account, till, mail, callPool, children } = createApplication(clock, scenario, {
     onRun: (id, input) => recorder.note(id, { type: 'run', input, mayRepeat: faults.length > 0 }),
     onFact: (result) => recorder.note('singleton', { type: 'fact' }, { result, startMs: 0, sender: 'facts' }),
   });
-  const { system, hub, kill } = await start(children, {
-    store: storage.store,
-    residentBytesMax: evicts ? 1 : undefined,
-  });
-  const operator = hub.connect({ cluster: 'local', node: 'operator', clock, random: createSeededRandom(1) });
+  const { system, operator, injectFault, stop } = await start(children);
   const pool = system.pool(mail);
   const refs = { a: system.actor(account, 'a'), b: system.actor(account, 'b'), singleton: system.actor(till) };
 
@@ -61,9 +46,6 @@ export const runScenario = async (kind: StorageKind, scenario: Scenario): Promis
       const { result, endMs, isOptional } = entry;
       const isVoid = entry.isVoid || (result !== undefined && result !== 'handled');
       for (const call of outbox) Object.assign(call, { endMs, isOptional, isVoid });
-      // On a broker, a singleton's `true` means only that the event is queued.
-      if (isBroker && to === 'singleton' && result === 'handled')
-        Object.assign(entry, { result: undefined, isDelayed: true });
     });
     return entry;
   };
@@ -77,23 +59,6 @@ export const runScenario = async (kind: StorageKind, scenario: Scenario): Promis
       recorder.note(to, { type: 'snapshot' }, { result: textOf(result.view), startMs });
     if (result.outcome === 'failed') return result.reason === 'crashed' ? 'failed' : undefined;
     return result.outcome === 'unknown' ? undefined : result.outcome;
-  };
-
-  /** As in OTP, a child stays down if it is killed during this start, so the operator repeats the command. */
-  const startAgain = (id: string): Promise<void> =>
-    system
-      .restartChild(id)
-      .catch((error) => (error instanceof ChildStartError ? startAgain(id) : Promise.reject(error)));
-  const restart = async (type: 'kill' | 'restart', id: string): Promise<void> => {
-    const fault = { startMs: stamp(), endMs: stamp() };
-    faults.push(fault);
-    const command =
-      type === 'kill'
-        ? operator.ask('one', 'supervisor.kill', { id })
-        : system.terminateChild(id).then(() => startAgain(id));
-    // The supervisor refuses these commands while the child is already restarting.
-    await Promise.allSettled([command]);
-    fault.endMs = stamp();
   };
 
   const act = (action: Action): unknown => {
@@ -133,12 +98,8 @@ export const runScenario = async (kind: StorageKind, scenario: Scenario): Promis
         const parts = [{ type: 'cancel', id }, { type: 'forget' }, { type: 'forgetLetters' }] as const;
         return recorder.performInSteps(id, parts, async () => pool.forget(id));
       }
-      case 'slow':
-      case 'failing':
-        faults.push({ startMs: stamp(), endMs: stamp() + action.forMs });
-        return storage[action.type](action.forMs);
       default:
-        return restart(action.type, `one/${action.child}`);
+        return injectFault(action);
     }
   };
 
@@ -192,23 +153,8 @@ export const runScenario = async (kind: StorageKind, scenario: Scenario): Promis
   const dueMs = doneByMs(clock.elapsed()) + Math.max(ringMs, longestDelayMs(steps)) + jobMs;
   await clock.advanceTo(originMs + Math.ceil(doneByMs(doneByMs(dueMs) + keepMs)) + 10);
   observe();
-  await clock.advance(storage.latenessMs);
+  await clock.advance(latenessMs);
   const differences = recorder.check();
-  await settle(system.stop());
-  kill();
-  storage.store?.close();
+  await stop();
   return differences;
-};
-
-/** Returns an empty text if the seed's run fits the model, and otherwise a short scenario that can become a test. */
-export const checkSeed = async (kind: StorageKind, seed: number): Promise<string> => {
-  const differences = await runScenario(kind, scenarioOf(seed));
-  if (differences.length === 0) return '';
-  const { steps, ...settings } = await shrink(
-    scenarioOf(seed),
-    async (one) => (await runScenario(kind, one)).length > 0,
-  );
-  const lines = steps.map((step) => `  ${JSON.stringify(step)},\n`).join('');
-  const call = `runScenario('${kind}', { ...${JSON.stringify(settings)}, steps: [\n${lines}] })`;
-  return [call, ...(await runScenario(kind, { ...settings, steps }))].join('\n');
 };

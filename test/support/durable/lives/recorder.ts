@@ -70,6 +70,9 @@ export class Recorder {
     return fault.startMs <= endMs && startMs <= fault.endMs + this.#store.recoveryMs;
   }
 
+  /** Whether a fault, or the recovery from it, overlaps a period. */
+  readonly isDisturbed = (period: Period): boolean => this.faults.some((fault) => this.#affects(period, fault));
+
   /** See `Timing`. */
   readonly doneByMs = (startMs: number): number => {
     let endMs = startMs + this.#store.latenessMs;
@@ -89,8 +92,8 @@ export class Recorder {
 
   /** Describes each way in which the run differs from the model. */
   check(): readonly string[] {
-    const { doneByMs, faults } = this;
-    const isUnanswered = (call: Entry) => call.isOptional && !faults.some((fault) => this.#affects(call, fault));
+    const { doneByMs } = this;
+    const isUnanswered = (call: Entry) => call.isOptional && !this.isDisturbed(call);
     const stuck = this.#calls.filter((call) => isUnanswered(call) || call.endMs > doneByMs(call.startMs));
     for (const entry of this.#entries) if (entry.isDelayed) entry.endMs = doneByMs(entry.endMs);
     const timing = { doneByMs, committedMs: this.#store.committedMs };

@@ -19,6 +19,10 @@ export type AccountEvent =
   | { readonly type: 'plan'; readonly second: number | null }
   | { readonly type: 'arm' | 'close' };
 
+export type Fault =
+  | { readonly type: 'slow' | 'failing'; readonly forMs: number }
+  | { readonly type: 'kill' | 'restart'; readonly child: string };
+
 export type Action =
   | { readonly type: 'send'; readonly to: ActorName; readonly event: AccountEvent }
   | { readonly type: 'request'; readonly to: ActorName; readonly event: AccountEvent; readonly hasId: boolean }
@@ -26,18 +30,20 @@ export type Action =
   | { readonly type: 'forget' | 'snapshot' | 'subscribe'; readonly to: ActorName }
   | JobCall
   | { readonly type: 'forgetJob' | 'statusOf'; readonly id: JobId }
-  | { readonly type: 'slow' | 'failing'; readonly forMs: number }
-  | { readonly type: 'kill' | 'restart'; readonly child: 'account' | 'till' | 'mail' };
+  | Fault;
 
 /** The next step begins after `thenMs`, whether or not this one has ended. With `observes`, all states are read then. */
 export type Step = Action & { readonly thenMs: number; readonly observes?: boolean };
 
-export interface Scenario {
+export interface Settings {
   readonly idleMs: number;
   /** Whether the memory budget evicts every actor as soon as it can. */
   readonly evicts: boolean;
   /** How long a commit takes on SQLite, or a message at most on the broker. */
   readonly latencyMs: number;
+}
+
+export interface Scenario extends Settings {
   readonly steps: readonly Step[];
 }
 
@@ -77,10 +83,12 @@ const call = weighted<Action>(
   [4, jobCall],
   [2, record({ type: oneOf('forgetJob', 'forgetJob', 'statusOf'), id })],
 );
-const fault = weighted<Action>(
-  [2, record({ type: oneOf('slow', 'failing'), forMs: oneOf(30, 700, 3_000) })],
-  [1, record({ type: oneOf('kill', 'restart'), child: oneOf('account', 'account', 'till', 'mail') })],
-);
+export const faultOf = (...children: string[]) =>
+  weighted<Fault>(
+    [2, record({ type: oneOf('slow', 'failing'), forMs: oneOf(30, 700, 3_000) })],
+    [1, record({ type: oneOf('kill', 'restart'), child: oneOf(...children) })],
+  );
+const fault = faultOf('account', 'account', 'till', 'mail');
 
 const pause = record({
   thenMs: oneOf(0, 0, 0, 0, 1, 10, 400, 1_000, 2_000, 3_000),
@@ -92,10 +100,10 @@ const stepsOf = (action: fc.Arbitrary<Action>): fc.Arbitrary<Step[]> =>
     { minLength: 15, maxLength: 35 },
   );
 
+export const settings = { idleMs: oneOf(100, 30_000), evicts: oneOf(false, false, true), latencyMs: oneOf(0, 5) };
+
 const scenario = record({
-  idleMs: oneOf(100, 30_000),
-  evicts: oneOf(false, false, true),
-  latencyMs: oneOf(0, 5),
+  ...settings,
   // A fault excuses lateness for a while, so some scenarios have none.
   steps: weighted([1, stepsOf(call)], [2, stepsOf(weighted([6, call], [1, fault]))]),
 });
