@@ -18,10 +18,9 @@ export const missedEventsReason = 'a listener fell behind, and the emitted event
 const retentionMs = 15_000;
 /**
  * Every commit writes all retained events, so these limits bound the cost for a busy actor. They never drop an event
- * before its own commit.
+ * before its own commit. They are read on each use, so that a test can lower them.
  */
-const eventsMax = 1_000;
-const bytesMax = 64_000;
+export const emittedEventLimits = { count: 1_000, bytes: 64_000 } as const;
 /** An upper bound of what an entry adds to its encoded event. */
 const framingBytes = 16;
 
@@ -112,7 +111,8 @@ export class EmittedEventLog {
       count++;
       bytes += length;
       if (count <= this.#count - this.#committedCount) return false;
-      return atMs < oldestMs || count > eventsMax || bytes > Math.min(bytesMax, freeBytes - count * framingBytes);
+      const bytesMax = Math.min(emittedEventLimits.bytes, freeBytes - count * framingBytes);
+      return atMs < oldestMs || count > emittedEventLimits.count || bytes > bytesMax;
     });
     this.#events = this.#events.slice(lastDroppedIndex + 1);
     return this.#count === 0 ? undefined : { sinceMs: this.#sinceMs, count: this.#count, events: this.#events };

@@ -1,6 +1,7 @@
 /** Runs a scenario with tiny limits, and checks the rule of conservation. */
 import type { AnyEventObject } from 'xstate';
 import { deferredEventLimits } from '../../../../../runtime/core/instance/deferredEvents.ts';
+import { emittedEventLimits } from '../../../../../runtime/durable/activation/emittedEvents.ts';
 import { requestLimits } from '../../../../../runtime/durable/activation/requests/limits.ts';
 import { deadLetterLimits } from '../../../../../storage/actorStorage.ts';
 import type { StorageKind } from '../../deployment.ts';
@@ -13,6 +14,7 @@ import type { Action, EventPlan, Scenario, Target } from './scenario.ts';
 const tinyLimits = new Map<object, object>([
   [requestLimits, { rows: 2, replyBytes: 8, ids: 12 }],
   [deadLetterLimits, { count: 4, countPerActor: 3 }],
+  [emittedEventLimits, { count: 2, bytes: 100 }],
   [deferredEventLimits, { count: 4 }],
 ]);
 const targets = ['a', 'b', receiverKey, 'singleton'] as const;
