@@ -4,7 +4,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import fc from 'fast-check';
-import { expect, onTestFinished, test, vi } from 'vitest';
+import { expect, test } from 'vitest';
 import { createMachine } from 'xstate';
 import { defineActor, type KeyedActorSummary, type KeysQuery } from '../../../../../index.ts';
 import { isPlainObject } from '../../../../../protocol/valueTypes.ts';
@@ -77,10 +77,14 @@ const expectedActors = (actors: Iterable<Stored>, { state, where, search = '', o
     .map(({ tag: field, ...actor }) => ({ ...actor, status: 'active', fields: { tag: field } }));
 };
 
+const isComparable = (wanted: unknown, tags: readonly unknown[]): boolean => {
+  if (Number.isNaN(wanted)) return false;
+  if (wanted === undefined || wanted === null || tags.length === 0) return true;
+  const mayBeBigint = Number.isInteger(wanted) || wanted === '1';
+  return tags.some((field) => field?.constructor === wanted.constructor || (mayBeBigint && typeof field === 'bigint'));
+};
+
 test('all pages of any query equal a filtered and sorted list', async () => {
-  // A filter of the wrong type causes a warning.
-  const warnings = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
-  onTestFinished(() => warnings.mockRestore());
   const property = fc.asyncProperty(fc.array(step), async (steps) => {
     const model = new Map<string, Stored>();
     let onPause = (): void => {};
@@ -93,8 +97,12 @@ test('all pages of any query equal a filtered and sorted list', async () => {
         await expect(index.find(query)).rejects.toThrow('is not an operator');
         continue;
       }
-      // Without stored values of its own type, a number or a text stands for a bigint.
       const wanted = query.where?.tag;
+      if (!isComparable(wanted, tags)) {
+        await expect(index.find(query)).rejects.toMatchObject({ code: 'DEFINITION_INVALID' });
+        continue;
+      }
+      // Without stored values of its own type, a number or a text stands for a bigint.
       const isBigint = (wanted === 1 || wanted === '1') && !tags.some((field) => typeof field === typeof wanted);
       const expected = expectedActors(model.values(), isBigint ? { ...query, where: { tag: 1n } } : query);
       const listed: KeyedActorSummary[] = [];
