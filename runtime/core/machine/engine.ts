@@ -177,10 +177,14 @@ export class Engine {
     this.#actor.start();
     if (this.#restoration === undefined) return;
     this.#restoration.resumeState(this.state, this.#clock.now());
-    const { restoredWork } = this.#restoration;
+    const { restoredWork, failedJobWaits } = this.#restoration;
     if (restoredWork.length > 0) this.host.idempotencyKeys?.adopt(restoredWork);
     for (const task of restoredWork)
       if (recordOf(task).phase === 'held' || recordOf(task).retriedJobs) this.tasks.watch(task);
+    for (const task of failedJobWaits) {
+      this.host.idempotencyKeys?.adopt([task]);
+      this.tasks.watch(task);
+    }
     // Subscribe only now, so that the host never sees the machine without its children.
     this.#actor.subscribe(this.host);
     this.host.next(this.view());

@@ -23,9 +23,11 @@ export interface JobEvent {
 }
 
 interface JobLogic {
+  /** Whether abandoning the task cancels its job. If that has failed, the cancellation removes its dead letter. */
+  readonly cancels: boolean;
   /** Returns what to tell the job of a task that has stopped waiting for it. */
   createAbandonment(id: string, input: unknown, nowMs: number): JobEvent;
-  /** Called when the state of the task has ended before its job. */
+  /** Called when the state of the task has ended before its job, or after the task has failed. */
   onAbandoned(task: AnyActorRef): void;
 }
 

@@ -28,7 +28,7 @@ import { preserveInput } from './taskInput.ts';
 import { createFailureEvent, findJobLogic, isTaskLogic } from './taskLogic.ts';
 import { findRecord, recordOf } from './taskRecord.ts';
 import { findTimeoutMs } from './timeLimit.ts';
-import { hasStopped, logicOf, replaceLogic, runningActorsOf } from './xstatePrivate.ts';
+import { hasStopped, logicOf, parentActorOf, replaceLogic, runningActorsOf } from './xstatePrivate.ts';
 
 /** What the table needs from the instance whose tasks it holds. */
 export interface TaskHost {
@@ -245,14 +245,33 @@ export class Tasks implements DrainableTasks {
   /** Handles the watched tasks whose state has ended before them. Call it before each save. */
   settleEnded(isTimeout: boolean): void {
     for (const task of this.#watched) {
-      if (!hasStopped(task) && this.#root.getSnapshot().status === 'active') continue;
-      this.#watched.delete(task);
+      if (!hasStopped(task) && !this.#hasRootEnded) continue;
       const { status } = task.getSnapshot();
-      if (status === 'done' || status === 'error') continue;
       const jobLogic = findJobLogic(logicOf(task));
+      if (status === 'error' && jobLogic?.cancels === true) {
+        this.#settleFailedJobWait(task);
+        continue;
+      }
+      this.#watched.delete(task);
+      if (status === 'done' || status === 'error') continue;
       if (jobLogic !== undefined) jobLogic.onAbandoned(task);
       else if (isTimeout && recordOf(task).phase === 'held') this.#host.onHeldTaskTimedOut(sourceOfTask(task));
     }
+  }
+
+  /** Cancels the job of a failed task once the task's state has ended, so that no resend can run that job again. */
+  #settleFailedJobWait(task: AnyActorRef): void {
+    const { status, children } = parentActorOf(task)?.getSnapshot() ?? {};
+    const current: AnyActorRef | undefined = status === 'active' && !this.#hasRootEnded ? children[task.id] : undefined;
+    if (current === task) return;
+    this.#watched.delete(task);
+    // A task that runs again has taken over the job.
+    if (current !== undefined && recordOf(current).idempotencyKey === recordOf(task).idempotencyKey) return;
+    findJobLogic(logicOf(task))?.onAbandoned(task);
+  }
+
+  get #hasRootEnded(): boolean {
+    return this.#root.getSnapshot().status !== 'active';
   }
 
   // ── Draining ──────────────────────────────────────────────────────────────

@@ -19,7 +19,9 @@ export const listAbandonments = (
     const { source, idempotencyKey, snapshot, hasFailed } = child;
     const logic = findLogic(machine, source);
     if (logic !== undefined && isMachine(logic)) return listAbandonments(logic, childrenOf(child), nowMs);
-    if (logic === undefined || idempotencyKey === undefined || hasFailed || !isRunningTask(child)) return [];
-    const { input } = (snapshot ?? {}) as { readonly input?: unknown };
-    return findJobLogic(logic)?.createAbandonment(idempotencyKey, input, nowMs) ?? [];
+    const jobLogic = logic && findJobLogic(logic);
+    if (jobLogic === undefined || idempotencyKey === undefined) return [];
+    const { input, status } = (snapshot ?? {}) as { readonly input?: unknown; readonly status?: string };
+    const needsEvent = hasFailed || status === 'error' ? jobLogic.cancels : isRunningTask(child);
+    return needsEvent ? jobLogic.createAbandonment(idempotencyKey, input, nowMs) : [];
   });

@@ -25,7 +25,7 @@ import { isCompleteStateValue } from '../evolution/stateNames.ts';
 import { copyChanges } from '../machine/copyChanges.ts';
 import type { Executions } from '../machine/executions.ts';
 import type { PersistedChild, PersistedState } from '../machine/persistedState.ts';
-import { isTaskLogic } from '../machine/taskLogic.ts';
+import { findJobLogic, isTaskLogic } from '../machine/taskLogic.ts';
 import { findRecord, recordOf } from '../machine/taskRecord.ts';
 import { createActor, getInitialSnapshot } from '../machine/xstate.ts';
 import {
@@ -222,6 +222,13 @@ export class Restoration {
   get restoredWork(): readonly AnyActorRef[] {
     return this.#children.flatMap(({ actor, stored, isPlaceholder }) =>
       isRunningTask(stored) && !isPlaceholder ? actor : [],
+    );
+  }
+
+  /** The waits for jobs that had failed before the restart, and whose state has not ended yet. */
+  get failedJobWaits(): readonly AnyActorRef[] {
+    return this.#children.flatMap(({ actor }) =>
+      actor.getSnapshot().status === 'error' && findJobLogic(logicOf(actor)) !== undefined ? actor : [],
     );
   }
 

@@ -194,7 +194,8 @@ export class StoredMachine {
       const state =
         matchForRestore(this.#definition, this.#stateEntry, keys).state ??
         attachIdempotencyKeys(decodeState(this.#stateEntry.state as PersistedState), keys);
-      return listAbandonments(this.#definition.machine, state.invoked, this.#clock.now());
+      const children = [...state.invoked, ...(state.finished ?? [])];
+      return listAbandonments(this.#definition.machine, children, this.#clock.now());
     } catch {
       // A damaged state names no jobs, and must not prevent its own deletion.
       return [];

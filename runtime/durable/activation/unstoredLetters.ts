@@ -156,6 +156,12 @@ export class UnstoredLetters {
     this.#letters = [];
   }
 
+  /** Removes the letters from the next commit. Resolves once none of them can still be on its way to the queue. */
+  discardAll(): Promise<void> | undefined {
+    this.#remove(() => true);
+    return this.#isStoring ? this.#whenAttemptEnds() : undefined;
+  }
+
   beginCommit(): void {
     this.isChanged = false;
     for (const letter of this.#letters) if (letter.phase === 'new') letter.phase = 'committing';

@@ -19,7 +19,7 @@ import type { ChildHooks } from '../../core/child/child.ts';
 import { type CrashSeries, isLoop, withCrash } from '../../core/child/crashSeries.ts';
 import type { DrainableTasks } from '../../core/child/draining.ts';
 import { describeExit, type ExitReason, isAbnormal } from '../../core/child/exitReason.ts';
-import { crashFields, MachineStartError, StateTooLargeError, toExitReason } from '../../core/errors.ts';
+import { crashFields, MachineStartError, StateTooLargeError, toExitReason, UnitStateError } from '../../core/errors.ts';
 import { type DispatchResult, toCrashResult } from '../../core/instance/dispatch.ts';
 import { Instance } from '../../core/instance/instance.ts';
 import type { TimeSlicing } from '../../core/instance/scope.ts';
@@ -234,6 +234,10 @@ export class KeyedMachine implements Runner, RunOwner, ChildHooks {
    * @throws UnreadableRecordError if this process cannot read the stored state
    */
   prepare(batch?: ReceivedBatch): Awaitable<void> {
+    const { runner } = this.#options.host.settings;
+    const hasEnded = !this.record.exists || this.record.finalState !== undefined;
+    if (runner !== undefined && hasEnded && batch?.events.some(runner.discardsLetters))
+      return this.#discardLetters().then(() => this.prepare());
     const isResendToFinishedActor = batch?.role.isStoredLetter === true && this.record.finalState !== undefined;
     if (isResendToFinishedActor && this.view().tags.has(restartableTag)) {
       // A letter that is still waiting for space describes the failure that this resend repairs.
@@ -247,6 +251,15 @@ export class KeyedMachine implements Runner, RunOwner, ChildHooks {
         this.#recovery = undefined;
       });
     return catchUpInSlices(this.#options.activation, (isSliced) => this.#startAndCatchUp(isSliced)?.overdueCount ?? 0);
+  }
+
+  /** @throws an error after which the sender retries its batch */
+  async #discardLetters(): Promise<void> {
+    const { host, id, token } = this.#options;
+    await this.record.letters.discardAll();
+    await host.deadLetters.forget(token).catch((error: unknown) => {
+      throw new UnitStateError(id, `cannot remove its dead letters: ${errorText(error)}`);
+    });
   }
 
   /** Dispatches one event. With `wantsResult`, it also returns the encoded reply and the resulting state. */

@@ -38,3 +38,18 @@ test.each([
   await clock.advance(60_000);
   expect(await settle(outcome)).toBe('JOB_LOST');
 });
+
+test('a caller that has seen its job end gets that result, even if the job is deleted at once', async () => {
+  const endless = defineJob({ name: 'endless', run: () => new Promise(() => {}) });
+  const { clock, settle, start } = createDeployment('a broker');
+  const options = { isolation: 'inline', keepMs: 3_600_000, shards: 2 } as const;
+  const owner = await start([jobs(endless, options)]);
+  const { system } = await start([jobs(endless, { ...options, runsHere: false })], { name: 'web' });
+  const outcome = system
+    .pool(endless)
+    .run(undefined, { id: 'a' })
+    .catch((error) => error.name);
+  await clock.advance(1_000);
+  await settle(owner.system.pool(endless).forget('a'));
+  expect(await settle(outcome)).toBe('AbortError');
+});

@@ -138,6 +138,58 @@ describe.each(storageKinds)('on %s', (kind) => {
   });
 });
 
+describe.each(storageKinds)('the dead letter of a failed job, on %s,', (kind) => {
+  const failJob = async ({ cancels = true, onError = undefined as string | undefined, keepMs = 100 * jobMs }) => {
+    const { settle, clock, start, server } = createDeployment(kind);
+    server.shardCount = 1;
+    const carrier = { isDown: true, parcels: 0 };
+    const ship = defineJob({
+      name: 'ship',
+      run: async () => (carrier.isDown ? Promise.reject(new Error('the carrier is down')) : ++carrier.parcels),
+    });
+    const shipping = { invoke: { src: 'ship', onDone: 'shipped', ...(onError && { onError }) } } as const;
+    const machine = setup({ actors: { ship: fromJob(ship, { cancels }) } }).createMachine({
+      initial: 'shipping',
+      on: { withdraw: '.withdrawn', close: '.closed', touch: {} },
+      states: { shipping, shipped: {}, withdrawn: {}, closed: { type: 'final' } },
+    });
+    const order = defineActor({ name: 'order', machine, durable: { version: 1 } });
+    const { system } = await start([keyed(order), jobs(ship, { isolation: 'inline', keepMs })]);
+    await settle(system.create(order, 'A'));
+    await clock.advance(8_000);
+    carrier.isDown = false;
+    const end = (type: string) =>
+      settle(type === 'forget' ? system.forget(order, 'A') : system.actor(order, 'A').send({ type }));
+    const resend = async (definition: typeof ship | typeof order) => {
+      await clock.advance(1_000);
+      await settle(system.deadLettersOf(definition as typeof order).resendAll());
+      await clock.advance(1_000);
+      return carrier.parcels;
+    };
+    return { end, resend, ship, order };
+  };
+
+  test.each([
+    ['forget', {}, 0],
+    ['forget', { keepMs: 1_000 }, 0],
+    ['withdraw', {}, 0],
+    ['close', {}, 0],
+    ['touch', { onError: 'withdrawn' }, 0],
+    ['touch', {}, 1],
+    ['forget', { cancels: false }, 1],
+    ['withdraw', { cancels: false }, 1],
+  ])('after %s with %j, ships %i parcels when it is resent', async (type, options, parcels) => {
+    const { end, resend, ship } = await failJob(options);
+    await end(type);
+    expect(await resend(ship)).toBe(parcels);
+  });
+
+  test("is replaced by a new run when the actor's dead letter is resent", async () => {
+    const { resend, ship, order } = await failJob({});
+    expect([await resend(order), await resend(ship)]).toEqual([1, 1]);
+  });
+});
+
 test.each(['readable', 'unreadable'])('a deletion cancels the jobs of a child machine in a %s state', async (kind) => {
   const { settle, clock, start } = createDeployment('a local store');
   const wait = defineJob({
