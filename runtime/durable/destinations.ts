@@ -105,7 +105,9 @@ class KeyedDestination implements Destination {
 const toSingletonResult = (child: DestinationChild, outcome: EventOutcome): SendResult => {
   const isDeclined =
     outcome.reason === 'stopped' && (child.finalView !== undefined || child.lastExit?.type === 'normal');
-  return outcome.type !== 'failed' || isDeclined ? isHandled(outcome) : rejectSend(child.id, outcome.reason);
+  return outcome.type !== 'failed' || isDeclined
+    ? isHandled(outcome)
+    : rejectSend(child.id, outcome.reason, outcome.code);
 };
 
 const refuseEvent = (child: DestinationChild, event: AnyEventObject, reason: DeadLetterReason): SendResult => {

@@ -31,7 +31,7 @@ export const toReport = (outcome: EventOutcome, dispatch: DispatchResult | undef
 
 /** Returns the result of an event during which the actor exited abnormally. */
 export const toCrashResult = (reason: ExitReason | undefined): DispatchResult => ({
-  outcome: failed('crashed'),
+  outcome: failed('crashed', reason?.type === 'error' ? reason.code : undefined),
   error: reason?.type === 'error' ? reason.message : undefined,
   get stack() {
     return stackOf(reason);

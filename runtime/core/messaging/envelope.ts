@@ -57,12 +57,14 @@ export interface EventFailure {
  * is `handled` even if it is deferred. Failed guards make it `ignored` if it was resent or has `needsTransition`.
  */
 export type EventOutcome =
-  | { readonly type: 'handled' | 'ignored'; readonly reason?: undefined }
-  | { readonly type: 'failed'; readonly reason: DeadLetterReason };
+  | { readonly type: 'handled' | 'ignored'; readonly reason?: undefined; readonly code?: undefined }
+  | { readonly type: 'failed'; readonly reason: DeadLetterReason; readonly code?: 'STATE_TOO_LARGE' };
 
 export const handled: EventOutcome = { type: 'handled' };
 export const ignored: EventOutcome = { type: 'ignored' };
-export const failed = (reason: DeadLetterReason): EventOutcome => ({ type: 'failed', reason });
+/** @param code the code of the error. Only `STATE_TOO_LARGE` is kept, because the sender can react to it. */
+export const failed = (reason: DeadLetterReason, code?: string): EventOutcome =>
+  code === 'STATE_TOO_LARGE' ? { type: 'failed', reason, code } : { type: 'failed', reason };
 export const isHandled = (outcome: EventOutcome | undefined): boolean => outcome?.type === 'handled';
 
 /** An outcome as it is stored and as released interfaces return it: whether the event was handled, or why it failed. */

@@ -76,7 +76,7 @@ export interface ActorRouter {
   lastingPlace?(id: string): string | undefined;
   /**
    * Checks an event that an action is about to send. Only the router of an outbox has this method.
-   * @throws UnstorableError, RecordTooLargeError if the receiver is durable and the outbox cannot hold the event
+   * @throws UnstorableError, RecordTooLargeError, StateTooLargeError if the receiver is durable and the outbox cannot hold the event
    */
   checkSendable?(id: string, event: AnyEventObject): void;
   /**

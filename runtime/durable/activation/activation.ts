@@ -283,7 +283,9 @@ export class Activation<R extends Runner> {
         failureOf(host.definition, batch, index, tooLarge) ??
         [],
     );
-    const outcomes = letters.map(({ reason }) => failed(reason));
+    const outcomes = letters.map(({ reason }) =>
+      failed(reason, dispatchFailures.length === 0 ? error.code : undefined),
+    );
     if (dispatchFailures.length === 0) {
       host.world.log.error('actor_crashed', { unit: id, ...crashFields(error) });
       host.world.log.warn('actor_not_stored', { unit: id, reason: error.message });
@@ -580,7 +582,7 @@ export class Activation<R extends Runner> {
       record.heldFailures.hold(failure);
       return undefined;
     }
-    const outcome = failure === undefined ? result.outcome : failed(failure.reason);
+    const outcome = failure === undefined ? result.outcome : failed(failure.reason, result.outcome.code);
     const event = batch.events[index] as AnyEventObject;
     const isStored = failure !== undefined || batch.role.isStoredLetter;
     // An outbox event has no dead letter only if it is harmless, such as the cancellation of a job that has ended.

@@ -25,25 +25,32 @@ import { fingerprintBytes, hashBytes } from './requests/requestRow.ts';
 export interface EncodedOutcomes {
   /** Whether each event was handled. */
   readonly answer: readonly boolean[];
-  /** The dead-letter reasons, by event index. Releases up to 0.3 omit them. */
+  /** The dead-letter reasons, by event index, and their error codes under `<index>.code`. Releases up to 0.3 omit them. */
   readonly why?: Readonly<Record<string, string>> | undefined;
 }
 
 export const compactOutcome = (outcome: EventOutcome): CompactOutcome => outcome.reason ?? isHandled(outcome);
 
-export const expandOutcome = (outcome: CompactOutcome): EventOutcome => {
-  if (typeof outcome === 'string') return failed(outcome);
+export const expandOutcome = (outcome: CompactOutcome, code?: string): EventOutcome => {
+  if (typeof outcome === 'string') return failed(outcome, code);
   return outcome ? handled : ignored;
 };
 
 export const encodeOutcomes = (outcomes: readonly EventOutcome[]): EncodedOutcomes => {
   const answer = outcomes.map(isHandled);
   if (outcomes.every(({ type }) => type !== 'failed')) return { answer };
-  return { answer, why: Object.fromEntries(outcomes.flatMap(({ reason }, i) => (reason ? [[i, reason]] : []))) };
+  const why: Record<string, string> = {};
+  for (const [i, { reason, code }] of outcomes.entries()) {
+    if (reason !== undefined) why[i] = reason;
+    if (code !== undefined) why[`${i}.code`] = code;
+  }
+  return { answer, why };
 };
 
 export const decodeOutcomes = ({ answer, why: reasons }: EncodedOutcomes): readonly EventOutcome[] =>
-  answer.map((wasHandled, i) => expandOutcome((reasons?.[i] as DeadLetterReason | undefined) ?? wasHandled));
+  answer.map((wasHandled, i) =>
+    expandOutcome((reasons?.[i] as DeadLetterReason | undefined) ?? wasHandled, reasons?.[`${i}.code`]),
+  );
 
 /** The first character of a sender id marks it as a request or as a resent dead letter. */
 const senderPrefixes = { request: '#', letter: '!' } as const;

@@ -32,6 +32,8 @@ export interface ListedEvent {
   readonly seq: number;
   /** Why the event was not handled. */
   readonly reason?: string | undefined;
+  /** See `failed`. */
+  readonly code?: string | undefined;
   readonly outcome?: CompactOutcome | undefined;
   readonly report?: EventReport | undefined;
 }
@@ -58,11 +60,17 @@ export const withResults = (
   previous: SingletonRecord,
   reason: string | undefined,
   reported: ListedEvent | undefined,
+  code?: string,
 ): SingletonRecord => {
   const seq = next.handled;
   let entry = previous.entries[listKey];
   if ((reason !== undefined || reported?.seq === seq) && seq > previous.handled) {
-    const newest: ListedEvent = { ...(reported?.seq === seq && reported), seq, ...(reason && { reason }) };
+    const newest: ListedEvent = {
+      ...(reported?.seq === seq && reported),
+      seq,
+      ...(reason && { reason }),
+      ...(code && { code }),
+    };
     const list = [...decodeList(previous), newest]
       .slice(-listedEventsMax)
       .map(({ report, ...event }, index, { length }) =>

@@ -34,7 +34,6 @@ import type { MachineView } from '../../core/machine/view.ts';
 import type { DeadLetterSource, PostOptions } from '../../core/messaging/deadLetterQueue.ts';
 import type { DeadLetterReason } from '../../core/messaging/deadLetters.ts';
 import {
-  type CompactOutcome,
   type Envelope,
   type EventOutcome,
   externalEnvelope,
@@ -104,10 +103,8 @@ interface OpenedStorage {
 }
 
 /** Returns the outcome of the last inbox event, unless that event was skipped. */
-const lastOutcomeOf = (record: PendingRecord['record']): CompactOutcome | undefined => {
-  const [outcome] = decodeOutcomes(record?.senders[inboxSender] ?? { answer: [] });
-  return outcome && compactOutcome(outcome);
-};
+const lastOutcomeOf = (record: PendingRecord['record']): EventOutcome | undefined =>
+  decodeOutcomes(record?.senders[inboxSender] ?? { answer: [] })[0];
 
 /** An outbox tells its sender only whether an event was handled, because a dead letter keeps any other. */
 const toDelivered = (outcome: EventOutcome): EventOutcome =>
@@ -281,15 +278,10 @@ export class SharedSingleton implements ChildHandle {
     let committedRecord = withTimersOnOwnClock(name, claim.record, claim.clockAheadMs());
     let reportedEvent: ListedEvent | undefined;
     const limit = recordLimitOf(context.world, singletonBytesMax);
-    const commit = (next: SingletonRecord, outcome: CompactOutcome | undefined): Promise<void> => {
-      const listed = withResults(
-        next,
-        committedRecord,
-        typeof outcome === 'string' ? outcome : undefined,
-        reportedEvent,
-      );
+    const commit = (next: SingletonRecord, outcome: EventOutcome | undefined): Promise<void> => {
+      const listed = withResults(next, committedRecord, outcome?.reason, reportedEvent, outcome?.code);
       const record = withOutcome(withClockAhead(name, listed, committedRecord, claim.clockAheadMs()), committedRecord, {
-        outcome,
+        outcome: outcome && compactOutcome(outcome),
         nowMs: Math.round(claim.clock.now()),
         bytesMax: limit,
       });
@@ -323,13 +315,14 @@ export class SharedSingleton implements ChildHandle {
         reportedEvent = { seq: event.seq, ...result, outcome: compactOutcome(result.outcome) };
       });
       // If the record had no space even for the outcome, the event is a dead letter and must not be delivered again.
-      if (committedRecord.handled < event.seq) await commit({ ...committedRecord, handled: event.seq }, 'crashed');
+      if (committedRecord.handled < event.seq)
+        await commit({ ...committedRecord, handled: event.seq }, failed('crashed', 'STATE_TOO_LARGE'));
     });
     const reason = await actor.ended;
     this.#actor = undefined;
     if (reason?.type === 'normal')
       this.finalView = readFinalView(actor.record.store, this.id, this.#settings.definition);
-    const advance = (seq: number) => commit({ ...committedRecord, handled: seq }, 'stopped');
+    const advance = (seq: number) => commit({ ...committedRecord, handled: seq }, failed('stopped'));
     // After a failure, the events stay in the inbox until the next process gets the lease.
     if (this.finalView !== undefined)
       await this.#abandonInbox(storage, committedRecord.handled, advance).catch((error: unknown) =>
@@ -452,7 +445,7 @@ export class SharedSingleton implements ChildHandle {
   /** A long queue is no reason to give up, so only a singleton that has stalled causes a timeout. */
   async #waitForOutcome(append: Promise<number | DeadLetterReason>): Promise<EventOutcome> {
     const result = await this.#results.waitWithin(eventTimeoutMs, append, /* isIdleTimeout */ true);
-    return expandOutcome(result?.outcome ?? 'away');
+    return expandOutcome(result?.outcome ?? 'away', result?.code);
   }
 
   /** Resolves once the event is in the inbox, because an operator is told if it is still queued. */

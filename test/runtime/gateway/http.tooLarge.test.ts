@@ -12,6 +12,8 @@ const machine = createMachine({
 });
 const page = defineActor({ name: 'page', machine, durable: { version: 1 }, operable: ['grow'] });
 
+const sendError = { code: 'SEND_FAILED', details: { reason: 'crashed', code: 'STATE_TOO_LARGE' } };
+
 describe.each(storageKinds)('on %s', (kind) => {
   // Different checks refuse these sizes: those of the record, of one entry, and of a value that is too large to copy.
   test.each([999_990, 1_100_000, 20_000_000])('every caller learns that %i bytes are too large', async (bytes) => {
@@ -34,6 +36,7 @@ describe.each(storageKinds)('on %s', (kind) => {
     ])
       expect(await settle(request())).toMatchObject({ outcome: 'failed', reason: 'crashed', error });
     await expect(settle(remote.send(event))).rejects.toMatchObject({ code: 'SEND_FAILED', details: { error } });
+    await expect(settle(system.actor(page, 'a').send(event))).rejects.toMatchObject(sendError);
     expect(statuses).toEqual([413, 413]);
   });
 });

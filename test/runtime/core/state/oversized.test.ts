@@ -1,13 +1,13 @@
 /** A value that is far too large is refused before it has been copied in full, and the next event is handled. */
 import { describe, expect, test } from 'vitest';
 import { assign, createMachine } from 'xstate';
-import { defineActor, keyed } from '../../../../index.ts';
+import { defineActor, keyed, singleton } from '../../../../index.ts';
 import { copyChanges } from '../../../../runtime/core/machine/copyChanges.ts';
 import { copyInput } from '../../../../runtime/core/messaging/copyEvent.ts';
 import { withoutLiveRefs } from '../../../../runtime/core/state/actorRefs.ts';
 import { encodeValue, isStorable } from '../../../../runtime/core/state/values.ts';
 import { createMemoryStore } from '../../../../storage/memory/store.ts';
-import { createDeployment } from '../../../support/durable/deployment.ts';
+import { createDeployment, storageKinds } from '../../../support/durable/deployment.ts';
 
 /** Takes 2 kB of memory, but has a trillion items. Anything that visits them all would never finish. */
 const sharedObjects = () => {
@@ -67,4 +67,25 @@ test('a queue still copies bytes that are too large to store', () => {
   const input = { frame: { data: new Uint8Array(2e7) } };
   expect(isStorable(input)).toBe(false);
   expect((copyInput(input) as typeof input).frame.data.buffer === input.frame.data.buffer).toBe(false);
+});
+
+describe.each(storageKinds)('on %s', (kind) => {
+  const machine = createMachine({
+    context: ({ input }) => ({ text: 'x'.repeat(Number(input ?? 0)) }),
+    on: { grow: { actions: assign({ text: () => 'x'.repeat(1_100_000) }) } },
+  });
+  const page = defineActor({ name: 'page', machine, durable: { version: 1 } });
+  const failure = { code: 'SEND_FAILED', details: { reason: 'crashed', code: 'STATE_TOO_LARGE' } };
+
+  test.each([['a'], [undefined]])(
+    'a sender in any process learns that the state is too large (key: %s)',
+    async (key) => {
+      const { start, settle } = createDeployment(kind);
+      const owner = await start([key === undefined ? singleton(page) : keyed(page)]);
+      const child = key === undefined ? singleton(page) : keyed(page, { runsHere: false });
+      const { system } = kind === 'a broker' ? await start([child], { name: 'two' }) : owner;
+      await expect(settle(system.actor(page, key).send({ type: 'grow' }))).rejects.toMatchObject(failure);
+      if (key !== undefined) await expect(settle(system.create(page, 'b', 1_100_000))).rejects.toMatchObject(failure);
+    },
+  );
 });

@@ -11,7 +11,7 @@ test.each(['thread', 'process'] as const)('in a %s, an emitted event arrives or 
   const server = await startJetStream(temporaryDirectory());
   onTestFinished(() => server.down());
   const children = [singleton(broadcaster, { isolation })];
-  const system = await createSystem({ children, nats: { servers: server.url }, log: silentLog });
+  const system = await createSystem({ children, namespace: 'radio', nats: { servers: server.url }, log: silentLog });
   onTestFinished(async () => void (await system.stop()));
   const ref = system.actor(broadcaster);
   await ref.snapshot();
