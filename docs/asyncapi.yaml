@@ -5895,7 +5895,7 @@ components:
         reply:
           description: The value from `replies` in the definition, if the event was handled.
         error:
-          description: The business error, if the event was refused with one.
+          description: The business error, if the event was refused with one, or `STATE_TOO_LARGE` if it failed for that reason.
           type: object
           properties:
             code:
