@@ -86,7 +86,8 @@ it('the log is trimmed even if a replica never returns', async (network) => {
 it('a subscription does not go back to an earlier state', async (network) => {
   const { seen } = await replaceRecord(network);
   await delay(network.clock, 20_000);
-  expect(seen).toEqual(['old', 'new']);
+  // The record did not exist when the subscription began.
+  expect(seen).toEqual(['', 'old', 'new']);
 });
 
 it("a singleton's next claim does not repeat the events that it has handled", async (network) => {

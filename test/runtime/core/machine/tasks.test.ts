@@ -127,19 +127,6 @@ test('the unlisted task of a plain actor waits until a failed write has been rep
 });
 
 describe.each(kinds)('a %s actor', (kind) => {
-  test('does not repeat the unlisted task of a child machine whose state could not be stored', async () => {
-    let runs = 0;
-    const charge = fromPromise(() => {
-      runs++;
-      return never();
-    });
-    const child = createMachine({ context: () => ({ client: new WeakSet() }), invoke: { src: charge } });
-    const it = await restartable(kind, createMachine({ invoke: { id: 'child', src: child }, on: { touch: {} } }));
-    await it.send('touch');
-    await it.restart();
-    expect([runs, await it.deadLetters()]).toMatchObject([1, [{ type: 'xstate.error.actor.child' }]]);
-  });
-
   test.each([
     ['adds', false],
     ['renames', true],

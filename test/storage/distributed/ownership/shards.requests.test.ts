@@ -157,6 +157,8 @@ test('an empty or malformed request does not crash the process', async () => {
   expect(respond.mock.calls).toEqual([[]]);
 });
 
+const tooLargeAt = (index: number) => ({ [index]: 'crashed', [`${index}.code`]: 'STATE_TOO_LARGE' });
+
 test('the sender of a divisible batch learns that the resulting record is too large', async () => {
   const { run, ask } = await hold(async () => {
     throw new StateTooLargeError('a', { bytes: 2_000_000, limit: 1_000_000 });
@@ -169,7 +171,10 @@ test('the sender of a divisible batch learns that the resulting record is too la
   await run.clock.advance(10);
   ask(encodeCbor({ ...batch, number: 2 }), answer);
   await run.clock.advance(10);
-  expect(answers).toEqual([{ bytes: 2_000_000 }, { result: [false, false], why: { 0: 'crashed', 1: 'crashed' } }]);
+  expect(answers).toEqual([
+    { bytes: 2_000_000 },
+    { result: [false, false], why: { ...tooLargeAt(0), ...tooLargeAt(1) } },
+  ]);
 });
 
 test('a queued event does not fail with an earlier one that made the record too large', async () => {
@@ -186,7 +191,7 @@ test('a queued event does not fail with an earlier one that made the record too 
   writes[0]?.(new StateTooLargeError('a', { bytes: 2_000_000, limit: 1_000_000 }));
   await run.clock.advance(10);
   expect(answers.sort()).toEqual([
-    ['one', { result: [false], why: { 0: 'crashed' } }],
+    ['one', { result: [false], why: tooLargeAt(0) }],
     ['two', { result: [true] }],
   ]);
 });
@@ -216,7 +221,7 @@ test('events whose shared commit was too large are retried one at a time', async
   expect(answers).toEqual([
     ['one', { result: [true] }],
     ['two', { result: [true] }],
-    ['three', { result: [false], why: { 0: 'crashed' } }],
+    ['three', { result: [false], why: tooLargeAt(0) }],
   ]);
 });
 
