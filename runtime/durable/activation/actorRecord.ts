@@ -417,15 +417,17 @@ export class ActorRecord {
     }
     if (!role.isRequest) return;
     const [outcome = ignored] = outcomes;
+    const hasFailed = outcome.type === 'failed' && isStoredReason(outcome.reason);
+    // Nothing stores a refusal for an absent actor, so remembering it would make a retry depend on the actor's passivation.
+    if (!this.exists && !hasFailed) return;
     // A resent request is recorded under its own id, so that a retry by its caller gets this outcome and reply.
     const { originalRequest } = role;
     const { fingerprint } = originalRequest === undefined ? batch : this.requests.detailsOf(originalRequest);
     const details = { fingerprint, reply: results?.[0]?.reply };
     this.requests.add(originalRequest ?? sender, compactOutcome(outcome), details, this.exists);
-    const hasFailed = outcome.type === 'failed' && isStoredReason(outcome.reason);
     this.#hasEvidence ||= hasFailed;
     // Commit even a refused request, so that its retry gets the same outcome.
-    if (this.exists || hasFailed) this.#isChanged = true;
+    this.#isChanged = true;
   }
 
   /** Commits the deduplication tables although the state is unchanged, unless the batch cannot be retried. */

@@ -134,6 +134,23 @@ describe.each([
     expect(clock.elapsed() - deletedMs).toBeLessThan(1_000);
   });
 
+  test('a deletion does not overtake a wait that began just before it', async () => {
+    const { system, settle, ref, send } = await open(kind, isRemote);
+    await send(checkIn('first'));
+    const waits = Promise.allSettled([ref.waitFor(({ context }) => context.guest === 'second')]);
+    await settle(system.forget(stay, 'room'));
+    await send(checkIn('second'));
+    expect(await settle(waits)).toMatchObject([{ reason: { code: 'ACTOR_ENDED' } }]);
+  });
+
+  test('the id of a request that an absent actor has refused counts as new', async () => {
+    const { settle, ref, send } = await open(kind, isRemote);
+    const request = async () => (await settle(ref.request(checkOut, { id: 'leave' }))).outcome;
+    expect(await request()).toBe('refused');
+    await send(checkIn('first'));
+    expect(await request()).toBe('handled');
+  });
+
   test('a wait for an absent actor belongs to its next life', async () => {
     const { settle, clock, ref, send, forget } = await open(kind, isRemote);
     await send(checkIn('first'));
