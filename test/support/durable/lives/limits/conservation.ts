@@ -53,9 +53,9 @@ const mayBeErased = ({ to, type, startMs, endMs }: Call, { deletions, calls }: R
 /** Whether a resent dead letter has reached the life that it belongs to. */
 const isOwnLife = (call: Call, bornOf: number | null, { calls, lives }: Run): boolean => {
   const founder = calls[bornOf ?? -1];
-  // A dead letter that finds no actor continues its own life.
-  if (call.failedIn === bornOf || (founder?.wasResent === true && founder.failedIn === call.failedIn)) return true;
-  if (call.failedIn !== null) return founder?.wasResent === true && calls[call.failedIn ?? -1]?.wasResent === true;
+  // A dead letter that finds no actor continues an earlier life, which the actor's context does not show.
+  if (call.failedIn === bornOf || founder?.wasResent === true) return true;
+  if (call.failedIn !== null) return false;
   const isBetween = (other: Call | undefined): boolean =>
     other !== undefined && founder !== undefined && other.startMs > call.endMs && other.endMs < founder.startMs;
   return !lives.some((life) => life.of === call.to && life.bornOf !== bornOf && isBetween(calls[life.bornOf ?? -1]));
