@@ -155,6 +155,7 @@ export class Activation<R extends Runner> {
   #rolledBackRecord: ActorRecord | undefined;
   #delayedCommit: DelayedCommit | undefined;
   #isDraining = false;
+  #oversizedBatchCount = 0;
   /** The actor's key, which is known once the record has been loaded. */
   #key = '';
 
@@ -255,10 +256,11 @@ export class Activation<R extends Runner> {
         andThen(this.#handleBatch(runner, batch, failures), (outcomes) => reply(outcomes, runner));
       const fail = (error: unknown): void => {
         if (!(error instanceof StateTooLargeError) || batch.isDivisible === true) reject(error);
-        else
-          resolve(
-            this.#failOversizedBatch(batch, failures, error).then((outcomes) => reply(outcomes, undefined, error)),
-          );
+        else {
+          this.#oversizedBatchCount++;
+          const failing = this.#failOversizedBatch(batch, failures, error).finally(() => this.#onOversizedBatchEnded());
+          resolve(failing.then((outcomes) => reply(outcomes, undefined, error)));
+        }
       };
       const source = batch.origins === undefined ? 'caller' : 'outbox';
       this.#enqueue({ run, resolve, reject: fail, waiter, source } as Operation<R>);
@@ -305,6 +307,16 @@ export class Activation<R extends Runner> {
       if (record.findOutcomes(batch) === undefined) this.#recordOutcomes(record, batch, outcomes, undefined);
     });
     return outcomes;
+  }
+
+  /** Whether a batch is between the commits of `#failOversizedBatch`. Its sender would repeat it after a passivation. */
+  get hasOversizedBatch(): boolean {
+    return this.#oversizedBatchCount > 0;
+  }
+
+  #onOversizedBatchEnded(): void {
+    this.#oversizedBatchCount--;
+    if (this.isSettled && !this.hasEnded) this.#options.onSettled?.();
   }
 
   /** Like `execute`, but does nothing if the record has no space left at all, because the actor would stall forever. */

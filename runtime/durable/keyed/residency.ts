@@ -123,8 +123,8 @@ export class Residency implements Evictable {
   }
 
   get #isBusy(): boolean {
-    const { runner: machine, isSettled } = this.#actor.activation;
-    return !isSettled || machine?.isIdle === false;
+    const { runner: machine, isSettled, hasOversizedBatch } = this.#actor.activation;
+    return !isSettled || hasOversizedBatch || machine?.isIdle === false;
   }
 
   get #mustDeliver(): boolean {

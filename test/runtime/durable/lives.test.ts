@@ -5,6 +5,7 @@
 import { describe, expect, test } from 'vitest';
 import { storageKinds } from '../../support/durable/deployment.ts';
 import { runScenario } from '../../support/durable/lives/driver.ts';
+import { runScenarioAtLimits } from '../../support/durable/lives/limits/driver.ts';
 import type { Step } from '../../support/durable/lives/scenario.ts';
 import { checkSeed, checkSeedAtLimits } from '../../support/durable/lives/seeds.ts';
 
@@ -18,6 +19,13 @@ describe.each(storageKinds)('on %s', (kind) => {
   test.each(seeds.slice(0, 8))('nothing that was acknowledged is lost at a limit, with seed %i', async (seed) =>
     expect(await checkSeedAtLimits(kind, seed)).toBe(''),
   );
+
+  test('an event whose dead letter does not fit into the record fails, even if the actor is evicted', async () => {
+    const steps = (['start', 'grow', 'spawn'] as const).map(
+      (type) => ({ type: 'send', to: 'a', event: { type, paddingBytes: 550_000 }, count: 1, thenMs: 100 }) as const,
+    );
+    expect(await runScenarioAtLimits(kind, { idleMs: 100, evicts: true, latencyMs: 0, steps })).toEqual([]);
+  });
 
   test.each<[string, Step[]]>([
     [
