@@ -140,7 +140,7 @@ export class InboxResults {
       typeof position === 'number' ? position : Promise.reject(new Error(position)),
     );
     const result = this.waitForResult(pendingSequence, wait.signal)
-      // Whoever awaits `append` reports its failure.
+      // The caller reads a refusal from `append` itself. After any other failure, the outcome is unconfirmed.
       .catch(() => undefined)
       .finally(() => {
         this.#timedWaits.delete(wait);
