@@ -157,7 +157,7 @@ class NatsCoordinator extends NatsBlobStore implements Coordinator {
     const { manager } = await this.getHandles();
     const sequences = Array.from({ length: to - from + 1 }, (_, i) => from + i);
     const messages = await mapConcurrently(sequences, (seq) =>
-      this.link.receiveUnsized(() => this.#acrossReloads(() => manager.streams.getMessage(this.stream, { seq }))),
+      this.link.receiveUnsized(() => manager.streams.getMessage(this.stream, { seq })),
     );
     await this.#checkDeleted(sequences.filter((_, i) => messages[i] === null));
     return messages.filter((message) => message !== null).map(toStoredMessage);
@@ -259,15 +259,13 @@ class NatsCoordinator extends NatsBlobStore implements Coordinator {
 
   async getEntry(key: string): Promise<ShareEntry | undefined> {
     const { entries } = await this.getHandles();
-    const entry = await this.#acrossReloads(() => entries.get(key));
+    const entry = await entries.get(key);
     if (entry === null || entry.operation !== 'PUT') return undefined;
     return { text: entry.string(), revision: entry.revision, storedMs: entry.created.getTime() };
   }
 
   async listEntryKeys(prefix: string): Promise<readonly string[]> {
-    const keys = await this.#acrossReloads(() =>
-      this.listSubjectSuffixes(`KV_${this.stream}`, `$KV.${this.stream}.`, prefix),
-    );
+    const keys = await this.listSubjectSuffixes(`KV_${this.stream}`, `$KV.${this.stream}.`, prefix);
     const entries = await Promise.all(keys.map((key) => this.getEntry(key)));
     return keys.filter((_, index) => entries[index] !== undefined);
   }
@@ -278,7 +276,7 @@ class NatsCoordinator extends NatsBlobStore implements Coordinator {
       if (expectedRevision === undefined) return entries.put(key, text);
       return expectedRevision === 0 ? entries.create(key, text) : entries.update(key, text, expectedRevision);
     };
-    await this.#acrossReloads(write).catch((error) => this.rethrowExplained(error));
+    await write().catch((error) => this.rethrowExplained(error));
   }
 
   async removeEntry(key: string, revision: number): Promise<boolean> {
@@ -287,12 +285,10 @@ class NatsCoordinator extends NatsBlobStore implements Coordinator {
     // An invitation is written only once, so it needs no tombstone. Deleting its message also erases the sync group
     // keys in it from the server's disk.
     if (key.startsWith(invitationPrefix))
-      return this.#acrossReloads(() => manager.streams.deleteMessage(`KV_${this.stream}`, revision)).catch(
-        ignoreMissing,
-      );
+      return manager.streams.deleteMessage(`KV_${this.stream}`, revision).catch(ignoreMissing);
     // Other entries need a tombstone. If only their latest message were deleted, an older value could reappear after a
     // server crash.
-    return this.#acrossReloads(() => entries.delete(key, { previousSeq: revision })).then(
+    return entries.delete(key, { previousSeq: revision }).then(
       () => true,
       (error: unknown) => (isWriteConflict(error) ? false : this.rethrowExplained(error)),
     );
@@ -300,13 +296,8 @@ class NatsCoordinator extends NatsBlobStore implements Coordinator {
 
   async deletionRevision(key: string): Promise<number | undefined> {
     const { entries } = await this.getHandles();
-    const entry = await this.#acrossReloads(() => entries.get(key));
+    const entry = await entries.get(key);
     return entry?.operation === 'DEL' ? entry.revision : undefined;
-  }
-
-  /** The commands that manage members read and write entries just when they have made the server reload. */
-  #acrossReloads<T>(request: () => Promise<T>): Promise<T> {
-    return this.askHost === undefined ? request() : retryWhileReloading(this.#world.clock, request);
   }
 
   async close(): Promise<void> {
@@ -393,6 +384,7 @@ class NatsCoordinator extends NatsBlobStore implements Coordinator {
     if (this.#connection?.isClosed() !== false) {
       this.#connection = await this.#connect();
       attachLink(this.#connection, this.link);
+      if (this.askHost !== undefined) retryWhileReloading(this.#connection, this.#world.clock);
       this.#provisioner = new Provisioner(this.#connection, this.#access, this.#world.clock, timeoutMs);
       this.#quorumWatch = this.#watchQuorum(this.#connection);
     }

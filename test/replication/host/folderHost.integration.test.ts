@@ -7,15 +7,16 @@ import { headers, type NatsConnection } from 'nats';
 import { expect, onTestFinished, test } from 'vitest';
 import { createClock } from '../../../index.ts';
 import { FolderHost } from '../../../replication/host/folderHost.ts';
-import { readHostFile } from '../../../replication/host/hostFile.ts';
+import { createHostDirectory, readHostFile } from '../../../replication/host/hostFile.ts';
 import { callReplica } from '../../../replication/process/controlApi.ts';
-import { createJetStreamAccess } from '../../../replication/process/credentials.ts';
+import { createJetStreamAccess, createShareCoordinator } from '../../../replication/process/credentials.ts';
 import { readReplicaConfig } from '../../../replication/process/regionFile.ts';
 import { createRandom } from '../../../runtime/world/random.ts';
 import { createSharedCli, linesOf, type RunningCommand } from '../../support/cli.ts';
 import { forMs } from '../../support/faults/lift.ts';
 import { relayTo } from '../../support/faults/relay.ts';
 import { reportFreeBlocks } from '../../support/replication/freeSpace.ts';
+import { reservePort } from '../../support/servers/ports.ts';
 import { treeOf } from '../../support/trees.ts';
 import { until } from '../../support/until.ts';
 
@@ -26,6 +27,8 @@ const serve = async (
   name: string,
   ...options: readonly string[]
 ): Promise<{ server: RunningCommand; line: string }> => {
+  // A new server would choose one of the default ports, which other test files probe at the same time.
+  createHostDirectory(pathOf(name), { port: await reservePort() }, createRandom());
   const args = ['replicate', 'serve', pathOf(name), '--address', '127.0.0.1', '--json', ...options];
   const server = cli.start(args);
   return { server, line: String((await server.line('line')).line) };
@@ -208,6 +211,38 @@ const hostOf = async (name: string, roomMb: number) => {
   onTestFinished(() => host.stop());
   return { host, line, reports };
 };
+
+test('every kind of request outlasts a reload of the server', async () => {
+  const { host, line } = await hostOf('reloading', 100);
+  await cli.call('replicate', 'join', pathOf('patient'), '--region', 'patient', '--once', line);
+  const globals = { dir: undefined, nats: undefined, yes: false };
+  const caller = { cwd: '/', env: {}, globals, clock: createClock(), random: createRandom() };
+  const coordinator = createShareCoordinator(caller, readReplicaConfig(pathOf('patient')));
+  onTestFinished(() => coordinator.close());
+  await coordinator.open();
+  const calls = [
+    () => coordinator.open(),
+    () => coordinator.state(),
+    () => coordinator.publish('patient', 'id', new Uint8Array(1)),
+    () => coordinator.storeBlob('ab'.repeat(32), new Uint8Array(10)),
+    () => coordinator.setEntry('note', 'text'),
+  ];
+  // JetStream pauses for only a moment, so each call is repeated throughout several reloads.
+  let isReloading = true;
+  const failures: string[] = [];
+  const repeat = async (call: () => Promise<unknown>): Promise<void> => {
+    while (isReloading) await call().catch((error: Error) => failures.push(`${error.message}: ${error.cause}`));
+  };
+  const repeating = Promise.all(calls.map(repeat));
+  for (let count = 0; count < 6; count++) {
+    const name = `other-${count}`;
+    host.reconfigure({ ...host.file, shares: { ...host.file.shares, [name]: { people: {}, invitations: [] } } });
+    await until('the reload', () => readFileSync(join(host.dir, 'nats.conf'), 'utf8').includes(name) || undefined);
+  }
+  isReloading = false;
+  await repeating;
+  expect([...new Set(failures)]).toEqual([]);
+});
 
 const statusOf = (name: string) => callReplica(pathOf(name), { ask: 'status' }, { clock: createClock() });
 
