@@ -22,6 +22,18 @@ const isObject = (value: unknown): value is object => typeof value === 'object' 
 export const copyChanges = <T>(value: T, previous?: unknown): T =>
   value === previous || !isObject(value) ? value : (new ChangeCopier().copy(value, previous, 0) as T);
 
+/** Matches every call and every assignment in source code, and some harmless text as well. */
+const callOrAssignmentPattern = /[^\s=>(,:?+*&|[{-]\s*[(`]|[^=!<>]=[^=>]/;
+
+/**
+ * Returns false if the argument of an `assign` cannot put an object into the context in place, because its functions
+ * contain neither a call nor an assignment. That spares most of them the two passes of `trackInsertions`.
+ */
+export const mayInsertInPlace = (assignment: object): boolean =>
+  (typeof assignment === 'function' ? [assignment] : Object.values(assignment)).some(
+    (part) => typeof part === 'function' && callOrAssignmentPattern.test(String(part)),
+  );
+
 /**
  * Notes which objects a context holds. The returned function replaces each object that has since been put into the
  * context in place with a copy.

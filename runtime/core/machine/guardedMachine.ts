@@ -10,7 +10,7 @@ import { isAsyncFunction, requireSynchronous, toSynchronous } from '../definitio
 import { originalMachines } from '../state/actorSources.ts';
 import { checkUnstoredFields } from '../state/unstoredFields.ts';
 import { isData } from '../state/values.ts';
-import { copyChanges, trackInsertions } from './copyChanges.ts';
+import { copyChanges, mayInsertInPlace, trackInsertions } from './copyChanges.ts';
 import { deepCopy } from './deepCopy.ts';
 import {
   type BuiltInAction,
@@ -67,7 +67,8 @@ export const copyWithSafetyChecks = (
     if (builtIn?.delay !== undefined) return withCheckedDelay(machine, builtIn) as T;
     if (builtIn?.assignment !== undefined) {
       const checked = withCheckedAssignment(builtIn);
-      return (unstoredFields === undefined ? checked : withCopiedValues(checked, unstoredFields)) as T;
+      if (unstoredFields === undefined) return checked as T;
+      return withCopiedValues(checked, unstoredFields, mayInsertInPlace(builtIn.assignment)) as T;
     }
     if (unstoredFields === undefined || typeof action !== 'function' || builtIn !== undefined) return action;
     return withWatchedResult(
@@ -171,11 +172,13 @@ const withWrappedQueue = (
   });
 
 /** Makes an `assign` copy what it introduces. Fields in `durable.except` stay shared, because they may be caches. */
-const withCopiedValues = (action: BuiltInAction, unstoredFields: readonly string[]): unknown =>
+const withCopiedValues = (action: BuiltInAction, unstoredFields: readonly string[], mayInsert: boolean): unknown =>
   withProperties(action, {
     resolve: (...args) => {
       const previous = args[1].context;
+      const copyInsertions = mayInsert && previous ? trackInsertions(previous, unstoredFields) : undefined;
       const result = action.resolve(...args);
+      copyInsertions?.();
       // XState has just created this object, so nothing else has seen it.
       const { context } = result[0];
       for (const name of Object.keys(context))

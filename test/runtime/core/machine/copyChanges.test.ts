@@ -1,8 +1,9 @@
 /** What the application puts into a context belongs to that actor alone. */
+import { runInNewContext } from 'node:vm';
 import { expect, test } from 'vitest';
 import { assign, createMachine, enqueueActions } from 'xstate';
 import { defineActor, keyed, type PersistedState } from '../../../../index.ts';
-import { copyChanges, trackInsertions } from '../../../../runtime/core/machine/copyChanges.ts';
+import { copyChanges, mayInsertInPlace, trackInsertions } from '../../../../runtime/core/machine/copyChanges.ts';
 import { createDeployment } from '../../../support/durable/deployment.ts';
 import { kinds, restartable } from '../../../support/durable/restarts.ts';
 
@@ -140,4 +141,19 @@ test('tracking the insertions into a circular context ends', () => {
   const children: object[] = [];
   for (let count = 0; count < 10_000; count++) children.push(children);
   expect(trackInsertions({ children }, [])).not.toThrow();
+});
+
+test.each([
+  ['({ context, event }) => [...context.items, { item: event.item }]', false],
+  ['({ context }) => ({ ...context, isFull: context.count >= 3 && (context.a === 1 || context.b !== 2) })', false],
+  ['({ context }) => context.items.push(constant)', true],
+  ['({ context }) => context.items.push?.(constant)', true],
+  ['({ context }) => context.items["push"] (constant)', true],
+  ['(args) => (0, insert)(args)', true],
+  ['({ context }) => insert`role`', true],
+  ['({context})=>context.items[0]=constant', true],
+  ['({ context }) => (context.role ??= constant)', true],
+])('whether the assignment %s may insert in place is %s', (source, expected) => {
+  const compute = runInNewContext(source);
+  expect([mayInsertInPlace(compute), mayInsertInPlace({ count: 0, compute })]).toEqual([expected, expected]);
 });

@@ -55,6 +55,20 @@ test.each<[string, (addRole: (args: Team) => void, join: (args: Team) => void) =
   ['an action', (addRole, join) => ({ on: { go: { actions: [addRole, join] } } })],
   ['an entry action', (addRole, join) => ({ entry: addRole, on: { go: { actions: join } } })],
   ['`enqueueActions`', (addRole, join) => ({ on: { go: { actions: [enqueueActions(addRole), join] } } })],
+  [
+    'an `assign` function',
+    (addRole, join) => ({ on: { go: { actions: [assign((args) => ({ count: addRole(args as never) })), join] } } }),
+  ],
+  [
+    'a field of `assign`',
+    (addRole, join) => {
+      const roles = (args: Team) => {
+        addRole(args);
+        return [...args.context.roles];
+      };
+      return { on: { go: { actions: [assign({ roles } as never), join] } } };
+    },
+  ],
   ["a child's action", (addRole, join) => ({ invoke: { src: teamWith({ entry: [addRole, join] }) }, on: { go: {} } })],
 ])('a constant that %s puts into the context in place is copied before the next action', async (_, createConfig) => {
   const role = { members: [] };
