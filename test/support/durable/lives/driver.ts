@@ -27,13 +27,14 @@ export const runScenario = async (kind: StorageKind, scenario: Scenario): Promis
   const subscribe = (name: ActorName): void => {
     listeners.get(name)?.unsubscribe();
     const sender = `listener ${recorder.note(name, { type: 'subscribe' }).startMs}`;
-    const unsubscribe = refs[name].subscribe((view) => {
+    const onView = (view: View & { readonly version?: number }): void => {
       const [result, { last, version } = {}] = [textOf(view), listeners.get(name)];
       if (result === last && version !== undefined && version === view.version)
         violations.push(`the listener of ${name} received a state twice: ${result}`);
       listeners.set(name, { last: result, version: view.version, unsubscribe });
       recorder.note(name, { type: 'heard' }, { result, startMs: 0, sender });
-    });
+    };
+    const unsubscribe = refs[name].subscribe(onView, () => listeners.set(name, { last: null, unsubscribe }));
     listeners.set(name, { last: null, unsubscribe });
   };
 

@@ -51,7 +51,7 @@ interface Life extends View {
 interface ActorState {
   readonly life: Life | undefined;
   readonly subscribedMs: number;
-  /** Whether the actor has changed since its listener subscribed. */
+  /** Whether the actor has changed or has been deleted since its listener subscribed. */
   readonly hasNews: boolean;
 }
 
@@ -132,13 +132,17 @@ const applyToActor = (state: ActorState, operation: Operation<ActorCall>): reado
       return [change('bill', { context: { ...context, bills: context.bills + 1 }, timers: { ring: timers.ring } })];
     case 'expire':
     case 'forget':
-      return expecting(operation, state.life !== undefined, { ...state, life: undefined, hasNews: false });
+      return expecting(operation, state.life !== undefined, {
+        ...state,
+        life: undefined,
+        hasNews: state.hasNews || state.life !== undefined,
+      });
     case 'beginForget':
       return [state.life ? { ...state, life: { ...life, isBeingDeleted: true } } : state];
     case 'subscribe':
       return [{ ...state, subscribedMs: startMs, hasNews: false }];
     case 'lastHeard':
-      return state.hasNews ? expecting(operation, textOf(life), state) : [state];
+      return state.hasNews ? expecting(operation, state.life ? textOf(life) : null, state) : [state];
     case 'peek':
       return expecting(operation, state.life ? textOf(life) : null, state);
     case 'history': {
