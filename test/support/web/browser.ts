@@ -1,5 +1,6 @@
 /** Launches a real browser for the web UI tests. */
 import { type Browser, chromium } from 'playwright-core';
+import { expect } from 'vitest';
 import { findChromium } from '../../../scripts/chromium.ts';
 
 const requireChromium = (): string => {
@@ -8,9 +9,17 @@ const requireChromium = (): string => {
   return path;
 };
 
-/** Launches Chromium with background networking disabled, so that every request comes from the page. */
-export const openBrowser = (): Promise<Browser> =>
-  chromium.launch({
+/**
+ * Launches Chromium with background networking disabled, so that every request comes from the page. An uncaught error
+ * or an unhandled rejection in any of its pages fails the running test.
+ */
+export const openBrowser = async (): Promise<Browser> => {
+  const browser = await chromium.launch({
     executablePath: requireChromium(),
     args: ['--disable-quic', '--disable-background-networking', '--disable-component-update', '--disable-sync'],
   });
+  browser.on('context', (context) =>
+    context.on('weberror', (report) => expect.soft(report.error(), 'uncaught error in the page').toBeUndefined()),
+  );
+  return browser;
+};
