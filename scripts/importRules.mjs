@@ -49,7 +49,7 @@ const folders = {
   'replication/messages/': 'timing/ protocol/ zod',
   'replication/server/': `${library} zod ${natsClient}`,
   'replication/statecharts/': `${placeholders} timing/ xstate`,
-  'visualizer/': `* -nats -xstate -libsql -node:* -node:*/promises replication/{index,messages/summary}.ts
+  'visualizer/': `* -nats -xstate -libsql -node:* -node:*/promises replication/{index,messages/summary,messages/versionGroups}.ts
     cluster/status/{actorProblems,fleetReport,gather,health,pacing,storedLetters,timeline,view}.ts
     cluster/membership/{heldMembership,nextStep,placement,planText}.ts cluster/webUi/tabMessages.ts
     bus/ -bus/{nats/transport,nats/natsPrivate,udp}.ts timing/ protocol/`,

@@ -202,6 +202,11 @@ const replicateSubcommands = [
         summary: 'restore to this path instead; a path outside the synced folder does not affect other replicas',
         value: text('path', 'file'),
       },
+      {
+        name: 'deletion',
+        summary: 'instead of --at, undo the mass deletion that replicate status names; this overwrites no file',
+        value: text('id'),
+      },
       { name: 'deleted', summary: 'restore only the files that have been deleted since, and revert no edit' },
       { name: 'remove-later', summary: 'remove files that were added after that time, keeping them as old versions' },
       {
@@ -217,6 +222,13 @@ const replicateSubcommands = [
     description:
       'When many files disappear at once, a replica holds back the deletions. This command sends them to the other replicas.',
     args: [syncedFolderArgument],
+    options: [
+      {
+        name: 'deletion',
+        summary: 'confirm only the mass deletion that replicate status names, and fail if it has changed since',
+        value: text('id'),
+      },
+    ],
     examples: { 'isochron replicate allow-deletions ~/work': 'confirm that the files were deleted on purpose' },
   },
 ] as const satisfies readonly SubcommandSpec[];

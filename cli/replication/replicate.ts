@@ -12,9 +12,9 @@ import type { ExitCode } from '../exitCodes.ts';
 import { collectOptions, findSubcommand } from '../manifest/spec.ts';
 import { specOf } from '../manifest.ts';
 import { checkMode } from '../modes.ts';
-import { formatCount } from '../render/text.ts';
 import { isService } from '../systemd/isService.ts';
 import { isIgnoredInUnit } from '../systemd/legacyUnits.ts';
+import { allowDeletions, undoDeletion } from './deletions.ts';
 import { statusLines } from './statusText.ts';
 import { joinGroup, syncFolder } from './sync.ts';
 import { listVersions, restorePaths } from './versions.ts';
@@ -95,10 +95,11 @@ const showStatus = async (context: Context, args: Arguments<'replicate'>): Promi
   output.result(replicaStatus, (paint) => statusLines(replicaStatus, { ...layout, paint }).join('\n'));
 };
 
-const allowDeletions = async (context: Context, args: Arguments<'replicate'>): Promise<undefined> => {
-  const reply = await callReplica(resolveFolderArgument(context, args), { ask: 'allowDeletions' }, context);
-  context.output.result(reply, () => `sending ${formatCount(reply.deletions, 'deletion')} to the other replicas`);
-};
+const restore = (context: Context, args: Arguments<'replicate'>): Promise<ExitCode | undefined> =>
+  args.deletion === undefined ? restorePaths(context, args) : undoDeletion(context, args, args.deletion);
+
+const confirmDeletion = (context: Context, args: Arguments<'replicate'>): Promise<undefined> =>
+  allowDeletions(context, resolveFolderArgument(context, args), args.deletion);
 
 const serve = async (context: Context, args: Arguments<'replicate'>): Promise<ExitCode | undefined> =>
   (await import('./serve.ts')).serve(context, args);
@@ -126,7 +127,7 @@ const subcommands: ReadonlyMap<string, typeof run> = new Map(
     remove,
     'rotate-key': rotateKey,
     versions: listVersions,
-    restore: restorePaths,
-    'allow-deletions': allowDeletions,
+    restore,
+    'allow-deletions': confirmDeletion,
   }),
 );

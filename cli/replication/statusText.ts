@@ -6,6 +6,7 @@ import { cliProgramName, commandText } from '../../cluster/commandText.ts';
 import type { ReplicaState } from '../../replication/messages/regionState.ts';
 import { countOmittedProblems, listUnsynced } from '../../replication/messages/summary.ts';
 import type { TransferProgress } from '../../replication/replica/context.ts';
+import type { MassDeletion } from '../../replication/replica/massDeletion.ts';
 import type { RegionStatus, RegionView } from '../../replication/replica/status.ts';
 import { withProgramName } from '../hints.ts';
 import { type TableColumn, type TableOptions, wrappedTableLines } from '../render/table.ts';
@@ -74,6 +75,14 @@ const lowStorageWarning = (freeBytes: number): string =>
 const evictionWarning = (untilMs: number): string =>
   `the server ran low on space, so it no longer has the old versions that were replaced up to ${dateMinuteText(untilMs)}; give it more space to keep the full history`;
 
+const massDeletionText = (
+  { bytes, fileCount, folder, id, sinceMs, syncedCount }: MassDeletion,
+  root: string,
+): string => {
+  const syncedText = syncedCount === 0 ? '' : `, ${syncedCount} of which other computers have already lost`;
+  return `mass deletion ${id} in ${join(root, folder)}, since ${dateMinuteText(sinceMs)}: ${formatCount(fileCount, 'file')} (${bytesText(bytes)})${syncedText}. To list them, add --dry-run to the command that restores them`;
+};
+
 export const keyRotationWarning = (folder: string): string =>
   `the server may know this group's key, because isochron 0.7 or earlier created it; a member with write access should run: ${commandText(['replicate', 'rotate-key', folder])}`;
 
@@ -105,6 +114,7 @@ export const statusLines = (status: FolderStatus, { folder, nowMs, ...options }:
   const omittedCount = countOmittedProblems(status);
   const warnings = [
     ...failures,
+    ...(status.massDeletion ? [massDeletionText(status.massDeletion, folder)] : []),
     ...otherReplicas.flatMap(({ outage, region }) =>
       outage === undefined ? [] : [`${region} cannot sync: ${outage}`],
     ),

@@ -153,7 +153,7 @@ const showGaps = ({ output }: Context, { gaps }: ControlReplies['preview']): voi
   }
 };
 
-const showResult = ({ output }: Context, result: ControlReplies['restore']): void => {
+export const showResult = ({ output }: Context, result: ControlReplies['restore']): void => {
   for (const path of result.restored) output.result({ restored: path }, () => plain(path));
   if (result.unsynced?.length) output.warn(`${abbreviatedList(result.unsynced)}: ${unsyncedRestoreText}`);
   for (const { path, reason } of result.failed) output.warn(plain(`${path}: not restored: ${reason}`));
@@ -167,7 +167,7 @@ const showResult = ({ output }: Context, result: ControlReplies['restore']): voi
 };
 
 /** Prints what a restore would do, without changing anything. */
-const showPreview = (
+export const showPreview = (
   { output }: Context,
   pathArgument: string,
   preview: ControlReplies['preview'],

@@ -19,15 +19,17 @@ import { NodeDisk } from '../disk/nodeDisk.ts';
 import { ReplicationError } from '../messages/errors.ts';
 import { privateDirName } from '../messages/paths.ts';
 import { createSharedState, type ReplicaContext } from '../replica/context.ts';
-import { countHeldFiles } from '../replica/deletionGuard.ts';
 import { type FolderActivity, recentActivity } from '../replica/history/activity.ts';
 import type { OperationContext, RestoreContext } from '../replica/history/restoreContext.ts';
 import { type RestoreResult, restoreVersions } from '../replica/history/restoring.ts';
 import { indexArchive } from '../replica/history/retention.ts';
 import { previewRestore, type RestorePreview } from '../replica/history/rewinding.ts';
+import { previewUndo, undoDeletion } from '../replica/history/undoDeletion.ts';
+import { countHeldFiles, holdsAnyOf } from '../replica/massDeletion.ts';
 import { openReplica } from '../replica/replica.ts';
 import { buildReplicaStatus, type Conflict, type RegionStatus, type VersionView } from '../replica/status.ts';
 import {
+  findGroupRestore,
   listConflicts,
   listOldVersions,
   loadConflict,
@@ -85,8 +87,18 @@ export const controlRequestSchema = z.discriminatedUnion('ask', [
     to: z.string().optional(),
     deleted: z.boolean().optional(),
   }),
-  /** Confirms a mass deletion that has been held back. `deletions` is the number of files that the user saw. */
-  z.object({ ask: z.literal('allowDeletions'), deletions: z.number().optional() }),
+  /** Restores the files that changed together with `newest`, among the versions below `path`. */
+  z.object({
+    ask: z.literal('restoreGroup'),
+    path: z.string(),
+    newest: z.object({ path: z.string(), untilMs: z.number() }),
+  }),
+  /** Confirms the mass deletion with this ID. Without one, it confirms the current one and the loss of hidden files. */
+  z.object({ ask: z.literal('allowDeletions'), id: z.string().optional() }),
+  /** Restores the files of a mass deletion that lie below `path`. */
+  z.object({ ask: z.literal('undoDeletion'), id: z.string(), path: z.string() }),
+  /** A dry run of `undoDeletion`. */
+  z.object({ ask: z.literal('previewUndo'), id: z.string(), path: z.string() }),
   /** The members of the sync group. This request and the following ones contact the server. */
   z.object({ ask: z.literal('people') }),
   z.object({ ask: z.literal('invite'), region: z.string().optional(), mayOnlyRead: z.boolean().optional() }),
@@ -105,6 +117,9 @@ export interface ControlReplies {
   readonly text: { readonly text?: string; readonly hash?: string };
   readonly restore: RestoreResult;
   readonly preview: RestorePreview;
+  readonly restoreGroup: RestoreResult;
+  readonly undoDeletion: RestoreResult;
+  readonly previewUndo: RestorePreview;
   readonly allowDeletions: { readonly deletions: number };
   readonly people: ShareMembers;
   readonly invite: IssuedInvitation;
@@ -120,6 +135,7 @@ export const readOnlyRequests: readonly ControlRequest['ask'][] = [
   'versions',
   'text',
   'preview',
+  'previewUndo',
   'people',
 ];
 
@@ -146,6 +162,28 @@ const requireDisk = ({ disk, ...replicaContext }: HandlerContext): RestoreContex
 /** Whether a restore's destination is outside the synced folder. Only such destinations are given as absolute paths. */
 const isOutsideFolder = ({ to = '' }: { readonly to?: string | undefined }): boolean => isAbsolute(to);
 
+/** How long the reply to a restore waits for the scan that updates a mass deletion. */
+const rescanTimeoutMs = 30_000;
+const rescanPollMs = 200;
+
+/** Runs a restore. If it has brought back held files, the reply waits until the status shows that. */
+const runRestore = async <Request>(
+  restore: (context: RestoreContext, request: Request, operation: OperationContext) => Promise<RestoreResult>,
+  replicaContext: HandlerContext,
+  request: Request,
+  context: RequestContext,
+): Promise<RestoreResult> => {
+  const { peers, replica } = replicaContext;
+  const restoreContext = { ...requireDisk(replicaContext), publishMissingBlobs: context.onChanged };
+  const result = await restore(restoreContext, request, context);
+  const isHoldCurrent = (): boolean => !holdsAnyOf(replica, result.restored);
+  if (peers !== undefined && !isHoldCurrent()) {
+    context.onChanged();
+    await pollUntil(context.clock, isHoldCurrent, { intervalMs: rescanPollMs, timeoutMs: rescanTimeoutMs });
+  }
+  return result;
+};
+
 const handlers: { readonly [Q in ControlRequest['ask']]: Handler<Q> } = {
   status: (replicaContext, _request, { clock, folder }) => ({
     ...buildReplicaStatus(replicaContext, clock.now()),
@@ -162,23 +200,21 @@ const handlers: { readonly [Q in ControlRequest['ask']]: Handler<Q> } = {
     listOldVersions(requireDisk(replicaContext), clock, path, name),
   text: (replicaContext, { hash, path }) => loadVersionText(requireDisk(replicaContext), path, hash),
   restore: (replicaContext, request, context) =>
-    (isOutsideFolder(request) ? restoreToExternalPath : restoreVersions)(
-      { ...requireDisk(replicaContext), publishMissingBlobs: context.onChanged },
-      request,
-      context,
-    ),
+    runRestore(isOutsideFolder(request) ? restoreToExternalPath : restoreVersions, replicaContext, request, context),
+  restoreGroup: (replicaContext, { newest, path }, context) =>
+    runRestore(restoreVersions, replicaContext, findGroupRestore(replicaContext.replica, path, newest), context),
+  undoDeletion: (replicaContext, request, context) => runRestore(undoDeletion, replicaContext, request, context),
+  previewUndo: (replicaContext, request, context) => previewUndo(requireDisk(replicaContext), request, context),
   preview: (replicaContext, request, context) =>
     (isOutsideFolder(request) ? previewExternalRestore : previewRestore)(requireDisk(replicaContext), request, context),
-  allowDeletions: ({ allowDeletions, peers, replica }, request) => {
+  allowDeletions: ({ allowDeletions, peers, replica }, { id }) => {
     if (peers === undefined)
       throw new ReplicationError(
         'FOLDER_AWAY',
         'this folder is not being synced right now; start it with --allow-deletions',
       );
     const deletions = countHeldFiles(replica);
-    if (deletions !== (request.deletions ?? deletions))
-      throw new ReplicationError('PREVIEW_OUTDATED', 'the number of missing files has changed, so nothing was deleted');
-    allowDeletions?.();
+    allowDeletions?.(id);
     return { deletions };
   },
   people: async (replicaContext, _request, context) => {
@@ -286,6 +322,14 @@ export const callReplica = async <Q extends ControlRequest>(
   return reply.answer as ControlReplies[Q['ask']];
 };
 
+const restoreRequests: readonly ControlRequest['ask'][] = [
+  'restore',
+  'preview',
+  'restoreGroup',
+  'undoDeletion',
+  'previewUndo',
+];
+
 const queryDatabase = async (
   folder: string,
   replicaConfig: ReplicaConfig,
@@ -300,15 +344,20 @@ const queryDatabase = async (
     const disk = new NodeDisk(folder, { history: replica.history, isReadOnly });
     const { signal } = new AbortController();
     await indexArchive({ disk, replica }, new Yielder(clock, signal));
-    if (request.ask === 'restore' || request.ask === 'preview') {
-      // The history must include the changes that were made since the replica stopped.
+    const scan = async (): Promise<void> => {
       const { scanStoppedReplica } = await import('../replica/scanning.ts');
       const { createLocalWorld } = await import('./localWorld.ts');
       const options = { replica, disk, share: replicaConfig.share, strategy: 'lww' } as const;
       await scanStoppedReplica(createLocalWorld(clock), { ...options, ...createSharedState() }, signal);
-    }
+    };
+    const isRestore = restoreRequests.includes(request.ask);
+    // The history must include the changes that were made since the replica stopped.
+    if (isRestore) await scan();
     const context = { clock, signal, folder, onChanged: () => undefined };
-    return await dispatchRequest({ replica, disk, share: replicaConfig.share }, request, context);
+    const reply = await dispatchRequest({ replica, disk, share: replicaConfig.share }, request, context);
+    // The status must not go on offering a mass deletion whose files are back.
+    if (isRestore && !isReadOnly && countHeldFiles(replica) > 0) await scan();
+    return reply;
   } finally {
     tables.close();
     if (tempDir !== undefined) rmSync(tempDir, { recursive: true, force: true });

@@ -32,6 +32,7 @@ import { isHostDirectory } from '../host/hostFile.ts';
 import type { HostState } from '../messages/hosting.ts';
 import { defineReplicaSupervisor } from '../replica/actors.ts';
 import { type ConflictStrategy, createReplicaContext, type ReplicaContext, strategyName } from '../replica/context.ts';
+import { confirmDeletions } from '../replica/massDeletion.ts';
 import { mirrorLocks } from '../replica/openDocuments.ts';
 import { openReplica } from '../replica/replica.ts';
 import { publishStopped } from '../replica/stateExchange.ts';
@@ -133,9 +134,8 @@ export const startReplica = async (options: ReplicaOptions): Promise<RunningRepl
   const watchDisk = watchFolder(disk, (error) => world.log.warn('watch_failed', { error: errorText(error) }));
   const tree = defineReplicaSupervisor(context, watchDisk);
   const system: ReplicaActorSystem = options.supervise?.(tree, world) ?? (await createSystem({ tree, world }));
-  context.allowDeletions = () => {
-    context.deletionGuard.confirm();
-    disk.acceptMasks();
+  context.allowDeletions = (id) => {
+    confirmDeletions({ ...context, disk }, id);
     system.actor('folder').send({ type: 'operator.rescan' });
   };
   const stopController = new AbortController();

@@ -4,8 +4,8 @@
  */
 
 import type { LocalContext } from './context.ts';
-import { heldDeletionsKey } from './deletionGuard.ts';
 import type { Mask } from './disk.ts';
+import { heldDeletionsKey } from './massDeletion.ts';
 import { paginate } from './pagination.ts';
 import type { Yielder } from './yielder.ts';
 

@@ -15,18 +15,12 @@ import { errorText } from '../../protocol/errors.ts';
 import type { ActorWorld } from '../../runtime/core/definition/define.ts';
 import { contentlessMetadata, type FileMetadata } from '../messages/change.ts';
 import { contentHash, hashOf, inlineBytesMax, pieceBytes, releasePieceBuffer } from '../messages/content.ts';
-import { ReplicationError, specialFileReason } from '../messages/errors.ts';
+import { specialFileReason } from '../messages/errors.ts';
 import { gitWriteOrder, isGitObject, isWithin, joinPath, privateDirName, repositoryOf } from '../messages/paths.ts';
 import type { ScannedFile } from './comparing.ts';
 import { recordReadersOnce } from './compat.ts';
 import type { FolderContext, LocalContext, ReplicaContext } from './context.ts';
-import {
-  describeSyncedDeletions,
-  type HeldFiles,
-  heldDeletionsKey,
-  heldFilesKey,
-  massDeletionCountMin,
-} from './deletionGuard.ts';
+import { type DeletionGuard, massDeletionCountMin } from './deletionGuard.ts';
 import { type DiskEntry, isChangeIgnored, isSystemError, readAndHash } from './disk.ts';
 import { acceptMatchingDisks, refreshRules, reportHiddenPaths } from './exclusions.ts';
 import { packedRefsDirs, unpackBranches } from './git/repositories.ts';
@@ -38,6 +32,7 @@ import {
   scannedAtKey,
 } from './history/dating.ts';
 import { maintainArchive, recoverRecentLateWrites } from './history/retention.ts';
+import { endConfirmedDeletion, holdDeletions, releaseDeletions } from './massDeletion.ts';
 import { paginate } from './pagination.ts';
 import { recordSelectionExits } from './selectionExits.ts';
 import { peerTransferBytesMin } from './transfer/peerTransfer.ts';
@@ -52,8 +47,6 @@ const changedPathsMax = 4_000;
 const logSyncIntervalMs = 30_000;
 /** A constantly changing file counts as a log if it grows by less than this fraction within `logSyncIntervalMs`. */
 const logGrowthFractionMax = 0.01;
-/** The key under which held deletions are reported in `ReplicaContext.failures`. */
-const heldDeletionsFailureKey = 'deletions_wait';
 
 /** The error code for a file that cannot be read or whose name cannot be synced. */
 const unreadableCode = 'UNREADABLE';
@@ -124,9 +117,10 @@ const scanFolder = async (
 /** Scans the changed paths and everything below them. */
 export const scanChanged = async (world: ActorWorld, context: FolderContext, signal: AbortSignal): Promise<void> => {
   const haveRulesChanged = await refreshIgnoreRules(world, context, new Yielder(world.clock, signal));
-  // Fall back to a full scan if the ignore rules changed, if deletions await confirmation (the files may be back), or
+  const { confirmation, heldCount } = context.deletionGuard;
+  // Fall back to a full scan if the ignore rules changed, if deletions are held (the files may be back) or confirmed, or
   // if so many paths changed that the watcher may have dropped events.
-  if (haveRulesChanged || context.deletionGuard.heldCount > 0 || context.dirtyPaths.size >= changedPathsMax)
+  if (haveRulesChanged || heldCount > 0 || confirmation !== undefined || context.dirtyPaths.size >= changedPathsMax)
     return scanAll(world, context, signal, dateWatchedChanges(context));
   const paths = [...context.dirtyPaths];
   context.dirtyPaths.clear();
@@ -162,8 +156,10 @@ class Scan {
   readonly #busyRepositories = new Set<string>();
   #changeCount = 0;
   #createdCount = 0;
-  /** The numbers of missing and known files, without directories. `#countVanished` sets them. */
-  #fileCounts = { gone: 0, all: 0 };
+  /** The number of known files, without directories. `#countVanished` sets it. */
+  #knownFileCount = 0;
+  /** A confirmation that arrives during a scan is left to the next one, which sees the files that were hidden. */
+  readonly #confirmation: DeletionGuard['confirmation'];
   /**
    * Whether this scan has already offered a file to peers before hashing it. Only one such offer is made per scan,
    * because a peer can stage only one unhashed file from each sender.
@@ -176,6 +172,7 @@ class Scan {
     this.#context = context;
     this.#yielder = new Yielder(world.clock, signal);
     this.#signal = signal;
+    this.#confirmation = context.deletionGuard.confirmation;
   }
 
   /** Runs the work for one path. A file system error is reported as that path's problem, and the scan continues. */
@@ -337,9 +334,10 @@ class Scan {
     for (const path of this.#missingPaths) if (this.#context.disk.isMasked(path)) this.#missingPaths.delete(path);
     // While a repository is busy, defer all deletions to the next scan. A moved repository must be complete at its new
     // path before its old path is emptied.
-    if (!areRepositoriesRecorded) for (const path of this.#missingPaths) this.#context.dirtyPaths.add(path);
+    if (areRepositoriesRecorded) await this.#recordConfirmedDeletions();
+    else for (const path of this.#missingPaths) this.#context.dirtyPaths.add(path);
     if (!this.#mustWaitForMoreDeletions(hasWholeBatch) && areRepositoriesRecorded) {
-      if (!(await this.#areDeletionsHeld(isFullScan))) await this.#recordDeletions();
+      if (!(await this.#areDeletionsHeld(isFullScan))) await this.#recordDeletions(this.#missingPaths);
       this.#context.deletionBatch?.dates.clear();
     }
     if (this.#changeCount > 0) this.#world.log.info('changes_queued', { changes: this.#changeCount });
@@ -365,57 +363,46 @@ class Scan {
     return true;
   }
 
-  async #recordDeletions(): Promise<void> {
-    await recordSelectionExits(this.#world, this.#context, this.#missingPaths, this.#dateChange, this.#yielder);
-    for (const deletion of toDeletions(this.#missingPaths))
+  async #recordDeletions(paths: ReadonlySet<string>): Promise<void> {
+    await recordSelectionExits(this.#world, this.#context, paths, this.#dateChange, this.#yielder);
+    for (const deletion of toDeletions(paths))
       await this.#addToBatch({ ...deletion, date: this.#dateChange(deletion.file.path) });
     await this.#flush();
+  }
+
+  /** Records the deletions that the user has confirmed. The guard evaluates any others as a new deletion. */
+  async #recordConfirmedDeletions(): Promise<void> {
+    const { deletionBatch, deletionGuard } = this.#context;
+    if (this.#confirmation === undefined) return;
+    const confirmedPaths = new Set([...this.#missingPaths].filter(this.#confirmation));
+    await this.#recordDeletions(confirmedPaths);
+    for (const path of confirmedPaths) {
+      this.#missingPaths.delete(path);
+      deletionBatch?.dates.delete(path);
+    }
+    if (confirmedPaths.size > 0) await endConfirmedDeletion(this.#context);
+    if (deletionGuard.confirmation === this.#confirmation) deletionGuard.confirmation = undefined;
   }
 
   /** Whether so many files have vanished that the user must confirm their deletion before it is synced. */
   async #areDeletionsHeld(isFullScan: boolean): Promise<boolean> {
     const { deletionBatch, deletionGuard, replica } = this.#context;
-    const fileCount = replica.records.countOnDisk() - this.#createdCount;
+    const paths = this.#missingPaths;
     const vanishedCount = await deletionGuard.evaluate({
-      fileCount,
-      missingCount: this.#missingPaths.size,
-      // A full scan leaves its deletions to the batch, which must therefore use up a confirmation too.
-      isFullScan: isFullScan || (deletionBatch?.dates.size ?? 0) > 0,
+      fileCount: replica.records.countOnDisk() - this.#createdCount,
+      missingCount: paths.size,
       nowMs: deletionBatch?.seriesStartMs ?? this.#world.clock.elapsed(),
       countVanished: () => this.#countVanished(),
     });
-    if (vanishedCount > 0 || isFullScan) await this.#recordHeldDeletions(vanishedCount);
-    return vanishedCount > 0;
-  }
-
-  /** Stores how many deletions await confirmation, and reports them as a failure. A count of 0 clears the failure. */
-  async #recordHeldDeletions(vanishedCount: number): Promise<void> {
-    const { deletionBatch, deletionGuard, disk, failures, host, onFailure, replica } = this.#context;
-    const { all, gone } = this.#fileCounts;
-    const [firstPath = ''] = deletionBatch?.dates.keys() ?? this.#missingPaths;
-    const earlier =
-      deletionGuard.heldCount > 0 ? (replica.records.metadata(heldFilesKey) as HeldFiles | undefined) : undefined;
-    const sinceMs = earlier?.sinceMs ?? this.#dateChange(firstPath).sinceMs;
-    if (deletionGuard.heldCount !== vanishedCount || (vanishedCount > 0 && earlier?.count !== gone))
-      await replica.tables.write(() => {
-        replica.records.setMetadata(heldDeletionsKey, vanishedCount);
-        replica.records.setMetadata(heldFilesKey, { count: gone, sinceMs } satisfies HeldFiles);
-      });
-    deletionGuard.heldCount = vanishedCount;
     if (vanishedCount === 0) {
-      failures.delete(heldDeletionsFailureKey);
-      return;
+      if (isFullScan) await releaseDeletions(this.#context);
+      return false;
     }
-    const subject = gone > 0 ? `${gone} of ${all} files` : `${vanishedCount} empty directories`;
-    const syncedPart =
-      host?.may === 'read' ? '' : describeSyncedDeletions(disk.root, replica, this.#missingPaths, sinceMs);
-    const error = new ReplicationError(
-      'MANY_DELETIONS',
-      `${subject} have vanished; these deletions were not synced to other computers. Is a disk unmounted? If you deleted them, run: isochron replicate allow-deletions${syncedPart}`,
-      { gone, all },
-    );
-    if (!failures.has(heldDeletionsFailureKey)) onFailure?.(error);
-    failures.set(heldDeletionsFailureKey, error.message);
+    const [firstPath = ''] = deletionBatch?.dates.size ? deletionBatch.dates.keys() : paths;
+    const { sinceMs } = this.#dateChange(firstPath);
+    const hold = { paths, sinceMs, vanishedCount, knownFileCount: this.#knownFileCount };
+    await holdDeletions(this.#context, hold, this.#yielder);
+    return true;
   }
 
   /**
@@ -425,12 +412,11 @@ class Scan {
     const { records } = this.#context.replica;
     const missingHashes: string[] = [];
     const remainingHashes = new Set<string>();
-    this.#fileCounts = { gone: 0, all: 0 };
+    this.#knownFileCount = 0;
     for (const page of paginate((after, limit) => records.diskRecordsBelow('', after, limit)))
       for (const { hash, kind, path } of page) {
         await this.#yielder.yieldIfDue();
-        if (kind !== 'folder') this.#fileCounts.all++;
-        if (kind !== 'folder' && this.#missingPaths.has(path)) this.#fileCounts.gone++;
+        if (kind !== 'folder') this.#knownFileCount++;
         if (!this.#missingPaths.has(path)) remainingHashes.add(hash);
         else if (!this.#isPackedGitObject(path)) missingHashes.push(hash);
       }

@@ -9,11 +9,11 @@ import type { AccessLevel } from '../messages/hosting.ts';
 import { isOnline, type ReplicaState } from '../messages/regionState.ts';
 import { selectionExitCode } from '../messages/summary.ts';
 import type { ReplicaContext, TransferProgress } from './context.ts';
-import { countHeldFiles } from './deletionGuard.ts';
 import type { ReftableConflict } from './git/reftables.ts';
 import type { BranchConflict } from './git/repositories.ts';
 import type { ContentLocation } from './history/availability.ts';
 import { archiveBytesMax, retentionMsOf } from './history/retention.ts';
+import { countHeldFiles, findMassDeletion, type MassDeletion } from './massDeletion.ts';
 import { listOpenDocuments, type OpenDocument } from './openDocuments.ts';
 import type { StoredRejection } from './rejections.ts';
 import type { Replica } from './replica.ts';
@@ -168,6 +168,8 @@ export interface RegionStatus extends RegionView {
   };
   /** Documents that are open on this or another machine. */
   readonly open: readonly OpenDocument[];
+  /** The mass deletion that waits to be confirmed or undone. */
+  readonly massDeletion?: MassDeletion;
   /** The errors that currently block syncing. */
   readonly failures: readonly string[];
   /** The files that could not be synced. Of the rejected ones, only the latest are listed. */
@@ -230,8 +232,10 @@ export const buildReplicaStatus = (context: StatusContext, nowMs: number): Regio
     .filter((transfer) => isTransferActive(replica, pendingUploads, transfer))
     .sort((a, b) => b.of - a.of)
     .slice(0, transfersShownMax);
+  const massDeletion = findMassDeletion(replica);
+  const storedFailures = [lockout, massDeletion?.failure].filter((failure) => typeof failure === 'string');
   const failures = new Set([
-    ...(context.failures?.values() ?? (typeof lockout === 'string' ? [lockout] : [])),
+    ...(context.failures?.values() ?? storedFailures),
     ...transfers.flatMap((transfer) => describeRepeatedFailure(transfer) ?? []),
   ]);
   const isSyncedFile = (path: string): boolean => disk?.stat(path) !== undefined && !disk.isIgnored(path, false);
@@ -253,6 +257,7 @@ export const buildReplicaStatus = (context: StatusContext, nowMs: number): Regio
     },
     open: listOpenDocuments({ disk, replica }, peerViews, nowMs),
     moving: transfers,
+    ...(massDeletion && { massDeletion: { ...massDeletion, failure: simplifyErrorText(massDeletion.failure) } }),
     failures: [...failures].map(simplifyErrorText),
     troubles: [
       ...listExitProblems(context),

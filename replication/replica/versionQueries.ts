@@ -7,13 +7,15 @@ import type { Clock } from '../../timing/clock.ts';
 import { type ChangeEvent, changeIdOf } from '../messages/change.ts';
 import { ReplicationError } from '../messages/errors.ts';
 import { tablesListSuffix } from '../messages/gitFiles.ts';
-import { joinPath } from '../messages/paths.ts';
+import { commonAncestorOf, joinPath, parentOf } from '../messages/paths.ts';
+import { groupVersions } from '../messages/versionGroups.ts';
 import { losingVersions } from '../messages/versions.ts';
 import { describeReftableConflict } from './git/reftables.ts';
 import { describeBranchConflict } from './git/repositories.ts';
 import { findContentLocations } from './history/availability.ts';
 import { loadContent } from './history/oldContent.ts';
 import type { RestoreContext } from './history/restoreContext.ts';
+import type { RestoreRequest } from './history/rewinding.ts';
 import { noLimit } from './pagination.ts';
 import type { FileRecord } from './records.ts';
 import type { Replica } from './replica.ts';
@@ -149,6 +151,23 @@ export const listOldVersions = async (
     isHere: locations[index] === 'here',
     content: locations[index] ?? 'unchecked',
   }));
+};
+
+/**
+ * Returns the request that restores a whole group of the versions below `path`, even if a listing has cut it short.
+ * @throws ReplicationError `VERSION_UNKNOWN`
+ */
+export const findGroupRestore = (
+  { history }: Replica,
+  path: string,
+  newest: Pick<VersionView, 'path' | 'untilMs'>,
+): RestoreRequest => {
+  const versions = history.list(path, noLimit).map((version) => ({ ...version, path: version.file.path }));
+  const start = versions.findIndex((version) => version.path === newest.path && version.untilMs === newest.untilMs);
+  if (start < 0) throw new ReplicationError('VERSION_UNKNOWN', `${newest.path} no longer has that version`);
+  const [group = []] = groupVersions(versions.slice(start));
+  const only = group.map((version) => version.path);
+  return { path: only.map(parentOf).reduce(commonAncestorOf), atMs: group.at(-1)?.untilMs ?? newest.untilMs, only };
 };
 
 /** Returns the text of an old version, or of the current file if `hash` is omitted. Binary content has no text. */

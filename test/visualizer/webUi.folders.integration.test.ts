@@ -147,7 +147,7 @@ it.concurrent('says that a file restored outside the selection is not synced', a
   await page.close();
 });
 
-it.concurrent('reports all sync errors, and the synced part of a held deletion', async ({ expect }) => {
+it.concurrent('reports all sync errors, and confirms a mass deletion only on request', async ({ expect }) => {
   const [eu, us] = [createReplica('deletions', 'eu'), createReplica('deletions', 'us')];
   write(eu.folder, 'first', ...names('early/', 20), ...names('late/', 120), 'kept');
   execFileSync('mkfifo', names(join(eu.folder, 'pipe'), 103));
@@ -160,7 +160,7 @@ it.concurrent('reports all sync errors, and the synced part of a held deletion',
   await page.getByText('And 3 earlier errors.').waitFor();
   await page.getByRole('row', { name: 'this computer All except 103 problems' }).waitFor();
   rmSync(join(eu.folder, 'late'), { recursive: true });
-  await page.getByText(/120 of 121 files have vanished.* 20 more files were deleted/).waitFor();
+  await page.getByText(/120 files .*disappeared from late/s).waitFor();
   await expectAccessible(page, 'folders');
   await click(page, 'Delete 120 files on all computers');
   await us.sync();
@@ -172,4 +172,59 @@ it.concurrent('reports all sync errors, and the synced part of a held deletion',
   });
   replica.signal('SIGTERM');
   await page.close();
+});
+
+/** Deletes 150 photos in two steps, of which the first is synced, beside a deliberate deletion and an edit. */
+const deletePhotosByAccident = async (share: string) => {
+  const [eu, us] = [createReplica(share, 'eu'), createReplica(share, 'us')];
+  const photos = names('photos/', 150);
+  write(eu.folder, 'first', ...photos, 'payroll', 'plan');
+  await eu.sync();
+  await us.sync();
+  for (const path of [...photos.slice(0, 40), 'payroll']) rmSync(join(eu.folder, path));
+  write(eu.folder, 'second', 'plan');
+  await eu.sync();
+  rmSync(join(eu.folder, 'photos'), { recursive: true });
+  const contentsOf = ({ folder }: typeof eu) => [
+    readdirSync(folder).filter((name) => name !== '.isochron'),
+    readdirSync(join(folder, 'photos')).length,
+    read(folder, 'plan'),
+  ];
+  return { eu, us, contentsOf, restoredContents: [['photos', 'plan'], 150, 'second plan'] };
+};
+
+it.concurrent('lists a mass deletion, and undoes it with one click', async ({ expect }) => {
+  const { eu, us, contentsOf, restoredContents } = await deletePhotosByAccident('undo');
+  const replica = eu.start();
+  const page = await open(eu.folder);
+  await page.getByText(/150 files .*disappeared from photos.*already lost 40 of them/s).waitFor();
+  await page.getByRole('link', { name: 'Restore files' }).click();
+  expect(await page.getByLabel('Restore all of').inputValue()).toBe('');
+  await click(page, 'Show files');
+  expect((await page.getByLabel('Deleted files').inputValue()).split('\n')).toHaveLength(150);
+  await expectAccessible(page, 'versions');
+  await click(page, 'Restore 150 files');
+  await page.getByText('150 files restored; other computers get the change when they next sync.').waitFor();
+  expect([await page.getByLabel('Mass deletion').count(), contentsOf(eu)]).toEqual([0, restoredContents]);
+  await until('the files', async () => {
+    await us.sync();
+    return readdirSync(join(us.folder, 'photos')).length === 150 && read(us.folder, 'plan') !== 'first plan'
+      ? true
+      : undefined;
+  });
+  expect(contentsOf(us)).toEqual(restoredContents);
+  replica.signal('SIGTERM');
+  await page.close();
+});
+
+it.concurrent('the CLI lists and undoes the mass deletion of a stopped folder', async ({ expect }) => {
+  const { eu, contentsOf, restoredContents } = await deletePhotosByAccident('stopped');
+  await cli.run('replicate', eu.folder, '--once');
+  const readStatus = async () => (await cli.run('replicate', 'status', eu.folder)).stdout;
+  const [, id = ''] = /mass deletion (\w+) in .*photos, since .*: 150 files/.exec(await readStatus()) ?? [];
+  const undo = (...options: string[]) => cli.run('replicate', 'restore', eu.folder, '--deletion', id, ...options);
+  expect((await undo('--dry-run')).stdout.match(/would recreate/g)).toHaveLength(150);
+  expect([(await undo()).code, contentsOf(eu)]).toEqual([0, restoredContents]);
+  expect(await readStatus()).not.toContain('deletion');
+  expect((await undo()).stderr).toContain('has been decided');
 });

@@ -235,11 +235,6 @@ export class VersionHistory {
     );
   }
 
-  /** Returns the last versions of the files that a replica has deleted, including git's, newest first. */
-  listDeletedBy(region: string): readonly OldVersion[] {
-    return this.#listNewest(noLimit, "type = 'DELETE' AND region = ?", region);
-  }
-
   /** Returns the old versions of exactly this path, newest first. */
   listForFile(path: string): readonly OldVersion[] {
     return this.#listNewest(noLimit, 'path = ?', path);

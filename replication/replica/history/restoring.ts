@@ -25,6 +25,7 @@ import {
   type PointInTimeView,
   planOf,
   type RestoreRequest,
+  type RestoreTarget,
 } from './rewinding.ts';
 
 export interface RestoreResult {
@@ -53,6 +54,15 @@ export const restoreVersions = async (
 ): Promise<RestoreResult> => {
   const view = await buildPointInTimeView(context, request, new Yielder(operation.clock, operation.signal));
   if (view.files.length + view.later.length === 0) throw noVersionError(context, request.path, view);
+  return restoreView(context, request, view, operation);
+};
+
+export const restoreView = (
+  context: RestoreContext,
+  request: RestoreTarget,
+  view: PointInTimeView,
+  operation: OperationContext,
+): Promise<RestoreResult> => {
   const contents = new OldContentReader(context, view.files, operation);
   return new FolderRestore(context, request, view, contents, operation).run().finally(() => contents.close());
 };
@@ -96,7 +106,7 @@ const findObstacle = (disk: Disk, path: string, kind: FileMetadata['kind']): str
 
 class FolderRestore {
   readonly #context: RestoreContext;
-  readonly #request: RestoreRequest;
+  readonly #request: RestoreTarget;
   readonly #view: PointInTimeView;
   readonly #contents: OldContentReader;
   readonly #signal: AbortSignal;
@@ -108,7 +118,7 @@ class FolderRestore {
 
   constructor(
     context: RestoreContext,
-    request: RestoreRequest,
+    request: RestoreTarget,
     view: PointInTimeView,
     contents: OldContentReader,
     { clock, signal }: OperationContext,
@@ -217,7 +227,8 @@ class FolderRestore {
     // A file is replaced only if it is unchanged since `stat`, so a concurrent edit is preserved and causes a retry.
     for (let attempt = 0; attempt < attemptsMax; attempt++) {
       const entry = disk.stat(path);
-      if (entry !== undefined && entry.kind !== file.kind) throw new Error(`a ${entry.kind} now exists at this path`);
+      const isTaken = entry?.kind !== file.kind || (this.#request.deleted === true && file.kind !== 'folder');
+      if (entry !== undefined && isTaken) throw new Error(`a ${entry.kind} now exists at this path`);
       const oldHash =
         entry?.kind === 'file' ? await hashFileOnDisk(this.#context, path, entry, this.#yielder) : undefined;
       if (entry?.kind === 'file' && oldHash === undefined) continue;

@@ -38,6 +38,9 @@ export interface RestoreRequest {
   readonly plan?: RestorePlan | undefined;
 }
 
+/** Where and how a restore writes, whichever versions it has selected. */
+export type RestoreTarget = Omit<RestoreRequest, 'atMs' | 'only'>;
+
 /** Fingerprints of the paths that a restore writes, and of those that `removeLater` removes. */
 type RestorePlan = Readonly<Record<'writes' | 'removals', string>>;
 
@@ -89,7 +92,7 @@ export interface PointInTimeView {
 }
 
 /** Returns the destination path of a restored file. */
-export const destinationPathOf = ({ path, to: destination = path }: RestoreRequest, file: FileMetadata): string =>
+export const destinationPathOf = ({ path, to: destination = path }: RestoreTarget, file: FileMetadata): string =>
   path === '' ? joinPath(destination, file.path) : `${destination}${file.path.slice(path.length)}`;
 
 /** Works out which files the requested path held at `request.atMs`, and which files have been added since. */
@@ -273,10 +276,19 @@ class ViewBuilder {
 export const previewRestore = async (
   context: RestoreContext,
   request: RestoreRequest,
+  operation: OperationContext,
+): Promise<RestorePreview> => {
+  const view = await buildPointInTimeView(context, request, new Yielder(operation.clock, operation.signal));
+  return previewView(context, request, view, operation);
+};
+
+export const previewView = async (
+  context: RestoreContext,
+  request: RestoreTarget,
+  { files, gaps, isPartial, later, repositories }: PointInTimeView,
   { clock, signal }: OperationContext,
 ): Promise<RestorePreview> => {
   const yielder = new Yielder(clock, signal);
-  const { files, gaps, isPartial, later, repositories } = await buildPointInTimeView(context, request, yielder);
   const writes: PlannedWrite[] = [];
   let same = 0;
   for (const file of files.filter(({ kind }) => kind !== 'folder')) {

@@ -178,6 +178,21 @@ export class Timeline {
     return this.#query('path = ? AND since >= ?', path, timeMs).map(({ version }) => version);
   }
 
+  /** Returns the paths at or below `path` that a replica has deleted after this time, newest first. */
+  listDeletions(region: string, path: string, afterMs: number): readonly { path: string; untilMs: number }[] {
+    const sql = `SELECT path, until FROM timeline WHERE type = 'DELETE' AND region = ? AND until > ?
+      AND (path = ? OR (path > ? AND path < ?)) ORDER BY until DESC`;
+    return this.ensureTable()
+      .rows(sql, region, afterMs, path, ...pathRangeOf(path))
+      .map(([deletedPath, until]) => ({ path: deletedPath as string, untilMs: until as number }));
+  }
+
+  /** Returns the version that the latest deletion of a path replaced. */
+  lastDeleted(path: string): ChangeEvent | undefined {
+    const versions = this.#query("path = ? AND type = 'DELETE' ORDER BY until DESC, listed DESC, since DESC", path);
+    return versions.find(({ version }) => version.file.kind !== 'deleted')?.version;
+  }
+
   /** Returns the versions that were replaced last, newest first. Of git's files, only branches are included. */
   listNewest(limit: number): readonly ChangeEvent[] {
     const condition = "(path NOT LIKE '%.git/%' OR path LIKE '%.git/refs/heads/%') ORDER BY until DESC LIMIT ?";

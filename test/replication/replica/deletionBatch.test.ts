@@ -7,7 +7,8 @@ import { expect, onTestFinished, test } from 'vitest';
 import { createSystem } from '../../../index.ts';
 import { defineReplicaSupervisor } from '../../../replication/replica/actors.ts';
 import type { FolderContext } from '../../../replication/replica/context.ts';
-import { restoreVersions } from '../../../replication/replica/history/restoring.ts';
+import { undoDeletion } from '../../../replication/replica/history/undoDeletion.ts';
+import { confirmDeletions } from '../../../replication/replica/massDeletion.ts';
 import { buildReplicaStatus } from '../../../replication/replica/status.ts';
 import type { World } from '../../../runtime/world/world.ts';
 import { clock, createMember, createMemoryServer, exchange } from '../../support/replication/members.ts';
@@ -34,7 +35,7 @@ const startReplica = async (isWatched = true) => {
   await clock.advance(1_000);
   const deletePhotos = async (count: number, stepSize: number, pauseMs: number): Promise<void> => {
     for (let index = 0; index < count; index++) {
-      rmSync(join(here, `photos/${index}`));
+      rmSync(join(here, `photos/${index}`), { force: true });
       report(`photos/${index}`);
       if ((index + 1) % stepSize === 0) await clock.advance(pauseMs);
     }
@@ -45,7 +46,13 @@ const startReplica = async (isWatched = true) => {
     return readdirSync(join(there, 'photos')).length;
   };
   const status = () => buildReplicaStatus(eu.site, clock.now());
-  return { eu, here, system, deletePhotos, countPhotosElsewhere, status, report: (path: string) => report(path) };
+  const undo = async (): Promise<void> => {
+    const request = { id: status().massDeletion?.id ?? '', path: '' };
+    const operation = { clock, signal: new AbortController().signal };
+    await Promise.all([undoDeletion(eu.site as FolderContext, request, operation), clock.advance(1_000)]);
+    report('photos');
+  };
+  return { eu, here, system, undo, deletePhotos, countPhotosElsewhere, status, report: (path: string) => report(path) };
 };
 
 test.each([
@@ -55,8 +62,8 @@ test.each([
   const { eu, system, deletePhotos, countPhotosElsewhere, status } = await startReplica(isWatched);
   await deletePhotos(photoCount, 13, pauseMs);
   expect(await countPhotosElsewhere()).toBe(photoCount);
-  expect(status()).toMatchObject({ doubted: photoCount, failures: [expect.not.stringContaining('restore')] });
-  eu.site.deletionGuard.confirm();
+  expect(status()).toMatchObject({ doubted: photoCount, massDeletion: { fileCount: photoCount, syncedCount: 0 } });
+  confirmDeletions(eu.site as FolderContext);
   system.actor('folder').send({ type: 'operator.rescan' });
   expect(await countPhotosElsewhere()).toBe(0);
 });
@@ -90,25 +97,18 @@ test.each([
   ['with pauses', 20, 3_000],
   ['in small steps', 9, 2_100],
   ['that lasts for minutes', 1, 1_000],
-])('a slow deletion %s says how many files were synced, and how to restore them', async (_, stepSize, pauseMs) => {
-  const { eu, here, deletePhotos, countPhotosElsewhere, report, status } = await startReplica();
+])('a slow deletion %s says how many files were synced, and is undone whole', async (_, stepSize, pauseMs) => {
+  const { deletePhotos, countPhotosElsewhere, status, undo } = await startReplica();
   await deletePhotos(photoCount, stepSize, pauseMs);
-  const lostCount = photoCount - (await countPhotosElsewhere());
-  const [, count, folder, time = ''] =
-    /(\d+) more files were deleted .* replicate restore '?(.*?)'? --deleted --at '?([\w:.-]+)/.exec(
-      status().failures.join(),
-    ) ?? [];
-  expect([Number(count), folder]).toEqual([lostCount, join(here, 'photos')]);
-  expect(lostCount).toBeLessThanOrEqual(332 / 2);
-  const operation = { clock, signal: new AbortController().signal };
-  const restoring = restoreVersions(eu.site as FolderContext, { path: 'photos', atMs: Date.parse(time) }, operation);
-  await Promise.all([restoring, clock.advance(1_000)]);
-  report('photos');
+  const syncedCount = photoCount - (await countPhotosElsewhere());
+  expect(status().massDeletion).toMatchObject({ folder: 'photos', fileCount: photoCount, syncedCount });
+  expect(syncedCount).toBeLessThanOrEqual(332 / 2);
+  await undo();
   expect([await countPhotosElsewhere(), status().failures]).toEqual([photoCount, []]);
 });
 
-test('the suggested restore reverts no edit that was made during the deletions', async () => {
-  const { eu, here, deletePhotos, countPhotosElsewhere, report, status } = await startReplica();
+test('an undo reverts no edit, and revives no deletion in another directory', async () => {
+  const { here, deletePhotos, countPhotosElsewhere, report, undo } = await startReplica();
   rmSync(join(here, 'letters/0'));
   report('letters/0');
   await clock.advance(5_000);
@@ -117,12 +117,17 @@ test('the suggested restore reverts no edit that was made during the deletions',
   await clock.advance(5_000);
   await deletePhotos(photoCount, 20, 3_000);
   await countPhotosElsewhere();
-  const [, folder, time = ''] =
-    /replicate restore '?(.*?)'? --deleted --at '?([\w:.-]+)/.exec(status().failures.join()) ?? [];
-  expect(folder).toBe(here);
-  const request = { path: '', atMs: Date.parse(time), deleted: true };
-  const operation = { clock, signal: new AbortController().signal };
-  await Promise.all([restoreVersions(eu.site as FolderContext, request, operation), clock.advance(1_000)]);
-  report('photos');
+  await undo();
   expect([await countPhotosElsewhere(), readFileSync(join(here, 'letters/1'), 'utf8')]).toEqual([photoCount, 'edited']);
+  expect(readdirSync(join(here, 'letters'))).not.toContain('0');
+});
+
+test('a confirmation that was not needed does not cover a later mass deletion', async () => {
+  const { eu, system, deletePhotos, countPhotosElsewhere } = await startReplica();
+  await deletePhotos(1, 1, 500);
+  confirmDeletions(eu.site as FolderContext);
+  system.actor('folder').send({ type: 'operator.rescan' });
+  expect(await countPhotosElsewhere()).toBe(photoCount - 1);
+  await deletePhotos(photoCount, photoCount, 0);
+  expect(await countPhotosElsewhere()).toBe(photoCount - 1);
 });

@@ -3,7 +3,6 @@ import { mkdirSync, realpathSync, renameSync, rmSync, symlinkSync, writeFileSync
 import { dirname, join } from 'node:path';
 import { expect, it } from 'vitest';
 import { NodeDisk } from '../../../replication/disk/nodeDisk.ts';
-import { DeletionGuard } from '../../../replication/replica/deletionGuard.ts';
 import { resolvingPair } from '../../support/replication/members.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { treeOf } from '../../support/trees.ts';
@@ -118,22 +117,6 @@ it.each([
     await exchangeAll();
     expect(treeOf(there)).toEqual({});
   }
-});
-
-it('an unused confirmation does not apply to a later mass deletion', async () => {
-  const deletionGuard = new DeletionGuard(false);
-  const evaluate = (gone: number) =>
-    deletionGuard.evaluate({
-      fileCount: 1_000,
-      missingCount: gone,
-      isFullScan: true,
-      nowMs: 0,
-      countVanished: async () => gone,
-    });
-  deletionGuard.confirm();
-  expect([await evaluate(0), await evaluate(1_000)]).toEqual([0, 1_000]);
-  deletionGuard.confirm();
-  expect(await evaluate(1_000)).toBe(0);
 });
 
 it('accepting a disk changes the rules, so that its pending files are written', () => {

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { DeletionGuard } from '../../../replication/replica/deletionGuard.ts';
 
 const scan = (guard: DeletionGuard, gone: number, all: number, nowMs = 0) =>
-  guard.evaluate({ missingCount: gone, fileCount: all, nowMs, isFullScan: true, countVanished: async () => gone });
+  guard.evaluate({ missingCount: gone, fileCount: all, nowMs, countVanished: async () => gone });
 
 test.each([
   [9, 9, 0],
@@ -23,12 +23,6 @@ test.each([
   const guard = new DeletionGuard(false);
   await scan(guard, 50, 150);
   expect(await scan(guard, 50, 100, gapMs)).toBe(held);
-});
-
-test.each([0, 10])('a confirmation is used up by the next full scan, which finds %i deletions', async (gone) => {
-  const guard = new DeletionGuard(false);
-  guard.confirm();
-  expect([await scan(guard, gone, 10), await scan(guard, 10, 10)]).toEqual([0, 10]);
 });
 
 test('new files do not lift a hold', async () => {

@@ -21,6 +21,7 @@ import { NodeDisk } from '../../../replication/disk/nodeDisk.ts';
 import { restrictToSubfolders } from '../../../replication/disk/selectiveSync.ts';
 import type { FolderContext } from '../../../replication/replica/context.ts';
 import type { Disk } from '../../../replication/replica/disk.ts';
+import { confirmDeletions } from '../../../replication/replica/massDeletion.ts';
 import { scanAll, scanChanged } from '../../../replication/replica/scanning.ts';
 import { buildReplicaStatus } from '../../../replication/replica/status.ts';
 import { listConflicts } from '../../../replication/replica/versionQueries.ts';
@@ -60,7 +61,7 @@ it('after a mass deletion, new files still sync and the deletions wait for confi
   expect(read(there, 'letter')).toBe('letter');
   expect(existsSync(join(there, 'photos/1.jpg'))).toBe(true);
   expect([...eu.site.failures.values()].join()).toContain('isochron replicate allow-deletions');
-  eu.site.deletionGuard.confirm();
+  confirmDeletions(eu.site as FolderContext);
   await exchangeAll();
   expect(treeOf(there)).toEqual({ letter: 'letter' });
   expect(eu.site.failures.size).toBe(0);
@@ -89,7 +90,7 @@ it('a large deletion in small steps is held, but repeated rebuilds are not', { t
   }
   await exchangeAll();
   expect(Object.keys(treeOf(there)).length).toBeGreaterThan(100);
-  eu.site.deletionGuard.confirm();
+  confirmDeletions(eu.site as FolderContext);
   await exchangeAll();
   expect([treeOf(there), eu.site.deletionGuard.heldCount]).toEqual([{}, 0]);
 });

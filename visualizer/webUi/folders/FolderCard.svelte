@@ -16,6 +16,7 @@ import {
 } from '../text.ts';
 import ComputerTable from './ComputerTable.svelte';
 import type { Folder } from './folders.svelte.ts';
+import MassDeletion from './MassDeletion.svelte';
 import OpenDocuments from './OpenDocuments.svelte';
 import RecentChanges from './RecentChanges.svelte';
 import TransferList from './TransferList.svelte';
@@ -68,28 +69,13 @@ const failureText = (failure: string): string =>
   toSentence(uiErrorText(canEdit ? failure.replace(allowDeletionsAdvice, '') : failure));
 
 const deletion = new Command();
-/** One confirmation covers both the vanished files and those that a missing disk or a link hides. */
-const describeDeletion = ({ doubted = 0, failures, may }: RegionStatus): string => {
-  const hasHiddenFiles = failures.some((failure) => failure.includes('permanently gone'));
-  const files = [doubted > 0 && countText(doubted, 'file'), hasHiddenFiles && 'the inaccessible files'];
-  const subject = files.filter(Boolean).join(' and ') || 'the directories';
-  return `Delete ${subject} on ${may === 'read' ? 'this computer' : 'all computers'}`;
-};
-const allowDeletions = (shownStatus: RegionStatus): void =>
-  void deletion.run(
-    async () => {
-      await folder.request({ ask: 'allowDeletions', deletions: shownStatus.doubted });
-      await folder.refresh();
-      return undefined;
-    },
-    {
-      confirm: {
-        question: `${describeDeletion(shownStatus)}?`,
-        loss: 'Continue only if you meant to delete these files. They can be restored as old versions only for a limited time.',
-        action: 'Delete',
-      },
-    },
-  );
+/** A mass deletion has a section of its own. */
+const failures = $derived((status?.failures ?? []).filter((failure) => failure !== status?.massDeletion?.failure));
+/** Confirming the loss of hidden files would also confirm a mass deletion, so that must be decided first. */
+const canDeleteHiddenFiles = $derived(
+  canEdit && status?.massDeletion === undefined && failures.some((failure) => allowDeletionsAdvice.test(failure)),
+);
+const hiddenFiles = 'the inaccessible files';
 </script>
 
 <article class="panel" aria-labelledby="folder-{folderIndex}">
@@ -107,10 +93,11 @@ const allowDeletions = (shownStatus: RegionStatus): void =>
     <p class="dim">Loading…</p>
   {/if}
   <OutcomeText outcome={deletion.outcome} />
+  <div class="deletion"><MassDeletion {folder} {canEdit} /></div>
 
   {#if status !== undefined}
     {#if !status.isRunning ||
-      status.failures.length + status.conflicts + status.unstoredFiles.length > 0 ||
+      failures.length + status.conflicts + status.unstoredFiles.length > 0 ||
       status.server?.isNearlyFull ||
       status.evictedUntilMs !== undefined ||
       status.may === 'read'}
@@ -121,13 +108,13 @@ const allowDeletions = (shownStatus: RegionStatus): void =>
             <code>isochron replicate {escapeControlChars(folder.quotedPath)}</code>
           </li>
         {/if}
-        {#each status.failures as failure (failure)}
+        {#each failures as failure (failure)}
           <li>{failureText(failure)}</li>
         {/each}
-        {#if canEdit && status.failures.some((failure) => allowDeletionsAdvice.test(failure))}
+        {#if canDeleteHiddenFiles}
           <li>
-            <button disabled={deletion.isRunning} onclick={() => allowDeletions(status)}>
-              {describeDeletion(status)}…
+            <button disabled={deletion.isRunning} onclick={() => folder.confirmDeletion(deletion, hiddenFiles)}>
+              {folder.describeDeletion(hiddenFiles)}…
             </button>
           </li>
         {/if}
@@ -228,6 +215,14 @@ h2 {
 
 .state {
   font-weight: 600;
+}
+
+.deletion {
+  padding-block: 0;
+}
+
+.deletion:has(> :global(*)) {
+  margin-bottom: 12px;
 }
 
 .needs a {

@@ -9,7 +9,7 @@ interface Props {
   readonly folder: Folder;
   /** The path relative to the synced folder, or an empty string for all of it. */
   readonly path: string;
-  /** The time of the latest change, in Unix ms. */
+  /** When the latest group of changes began, in Unix ms. */
   readonly changedMs: number | undefined;
   readonly canEdit: boolean;
   readonly isBusy: boolean;
@@ -24,7 +24,7 @@ const toInputValue = (ms: number): string =>
   new Date(ms - new Date(ms).getTimezoneOffset() * 60_000).toISOString().slice(0, 19);
 
 let chosenTime = $state<string>();
-/** The time to restore to. It defaults to just before the latest change. */
+/** The time to restore to. It defaults to just before the latest group of changes. */
 const restoreTime = $derived(chosenTime ?? (changedMs === undefined ? '' : toInputValue(changedMs)));
 const restorePreview = new Preview<Pick<RestoreRequest, 'path' | 'atMs'>, RestorePreview>(() => ({
   path,

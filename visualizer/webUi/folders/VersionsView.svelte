@@ -1,16 +1,17 @@
 <script lang="ts">
 /** Lists the old versions of changed and deleted files, and restores them. */
 import type { Snippet } from 'svelte';
-import type { RegionAnswers, VersionView } from '../../../replication/index.ts';
-import { unsyncedRestoreText } from '../../../replication/messages/summary.ts';
+import type { RegionAnswers, RegionQuestion, VersionView } from '../../../replication/index.ts';
+import { groupVersions } from '../../../replication/messages/versionGroups.ts';
 import { Command } from '../commands/command.svelte.ts';
 import OutcomeText from '../commands/OutcomeText.svelte';
-import { type Outcome, uiErrorText } from '../commands/outcome.ts';
+import { uiErrorText } from '../commands/outcome.ts';
 import { Preview } from '../commands/preview.svelte.ts';
 import type { Router } from '../router.svelte.ts';
 import { countText, dateTimeText, durationSummary, escapeControlChars, fileSizeText } from '../text.ts';
 import Comparison from './Comparison.svelte';
-import type { Folder, RestoreRequest } from './folders.svelte.ts';
+import type { Folder } from './folders.svelte.ts';
+import MassDeletion from './MassDeletion.svelte';
 import RestoreForm from './RestoreForm.svelte';
 
 interface Props {
@@ -27,8 +28,6 @@ const { router, folderSelector, folder, canEdit, folderIndex }: Props = $props()
 const debounceMs = 200;
 /** The maximum number of versions in one response. */
 const versionsMax = 1_000;
-/** Files changed or deleted within this time of each other are grouped. */
-const groupWindowMs = 10_000;
 /** The number of file names shown for a group. */
 const namesMax = 3;
 const groupSizeMin = 10;
@@ -57,27 +56,17 @@ interface Group {
   readonly key: string;
   readonly versions: readonly VersionView[];
 }
-const groups = $derived.by<readonly Group[]>(() => {
-  const batches: VersionView[][] = [];
-  for (const version of versions ?? []) {
-    const group = batches.at(-1);
-    const last = group?.at(-1);
-    const isSameGroup =
-      last !== undefined &&
-      last.region === version.region &&
-      last.type === version.type &&
-      last.untilMs - version.untilMs < groupWindowMs &&
-      !group?.some(({ path }) => path === version.path);
-    if (isSameGroup) group?.push(version);
-    else batches.push([version]);
-  }
-  // A group is identified by its oldest version, so that it stays expanded when newer ones join it.
-  return batches
+const batches = $derived(groupVersions(versions ?? []));
+// A group is identified by its oldest version, so that it stays expanded when newer ones join it.
+const groups: readonly Group[] = $derived(
+  batches
     .flatMap((batch) =>
       batch.length < groupSizeMin || searchText.trim() !== '' ? batch.map((version) => [version]) : [batch],
     )
-    .map((batch) => ({ key: batch.map(versionKey).at(-1) ?? '', versions: batch }));
-});
+    .map((batch) => ({ key: batch.map(versionKey).at(-1) ?? '', versions: batch })),
+);
+/** A mass deletion has its own button, because restoring to a time would also revert unrelated changes. */
+const proposedMs = $derived(folder.status?.massDeletion ? undefined : batches[0]?.at(-1)?.untilMs);
 
 const loadVersions = async (): Promise<void> => {
   const query = { path: router.path, name: searchText };
@@ -99,43 +88,13 @@ $effect(() => {
   return () => clearTimeout(timer);
 });
 
-const sendRestore = async (request: RestoreRequest): Promise<Outcome> => {
-  const {
-    failed,
-    newer,
-    removed,
-    restored,
-    same,
-    unsynced = [],
-  } = await folder.request({ ask: 'restore', ...request });
-  const syncedCount = restored.length - unsynced.length;
-  const parts = [
-    { count: syncedCount, outcome: 'restored' },
-    { count: removed.length, outcome: 'deleted' },
-    { count: same, outcome: 'unchanged' },
-    { count: newer.length, outcome: 'created later and kept' },
-    { count: unsynced.length, outcome: unsyncedRestoreText },
-    { count: failed.length, outcome: 'not restored' },
-  ] as const;
-  const counts = parts
-    .filter(({ count }) => count > 0)
-    .map(({ count, outcome }) => `${countText(count, 'file')} ${outcome}`)
-    .join(', ');
-  const summary = syncedCount + removed.length > 0 ? await folder.describeChange(counts) : counts;
-  const reasons = failed.map(({ path, reason }) => `${escapeControlChars(path)}: ${uiErrorText(reason)}`);
-  return { kind: failed.length > 0 ? 'failed' : 'succeeded', text: [summary, ...reasons].join('\n') };
-};
-const restore = async (request: RestoreRequest): Promise<void> => {
-  await command.run(() => sendRestore(request));
+const restore = async (request: Extract<RegionQuestion, { ask: 'restore' | 'restoreGroup' }>): Promise<void> => {
+  await command.run(async () => folder.describeRestore(await folder.request(request)));
   await loadVersions();
 };
-/** Restores a group of files that changed together. */
-const restoreGroup = (batch: readonly VersionView[]): Promise<void> =>
-  restore({
-    path: commonFolder(batch).replace(/\/$/, ''),
-    atMs: Math.min(...batch.map(({ untilMs }) => untilMs)),
-    only: batch.map(({ path }) => path),
-  });
+/** The replica completes the group, because the list may hold only a part of it. */
+const restoreGroup = ({ path, untilMs }: VersionView): Promise<void> =>
+  restore({ ask: 'restoreGroup', path: router.path, newest: { path, untilMs } });
 
 // The comparison is reloaded with the list, because the current version can change while it is open.
 $effect(() => {
@@ -201,7 +160,7 @@ const commonFolder = (batch: readonly VersionView[]): string =>
         <button
           disabled={isBusy}
           aria-label="Restore {escapeControlChars(version.path)}"
-          onclick={() => restore({ path: version.path, atMs: version.untilMs })}
+          onclick={() => restore({ ask: 'restore', path: version.path, atMs: version.untilMs })}
         >
           Restore
         </button>
@@ -229,13 +188,14 @@ const commonFolder = (batch: readonly VersionView[]): string =>
 
 <div class="view">
   {@render folderSelector()}
+  <MassDeletion {folder} {canEdit} />
   <RestoreForm
     {folder}
     path={router.path}
-    changedMs={versions?.[0]?.untilMs}
+    changedMs={proposedMs}
     {canEdit}
     {isBusy}
-    onrestore={(request) => void restore(request)}
+    onrestore={(request) => void restore({ ask: 'restore', ...request })}
   />
   <div class="tools">
     <input
@@ -256,7 +216,7 @@ const commonFolder = (batch: readonly VersionView[]): string =>
   {#if alertText !== ''}
     <p class="bad" role="alert">{escapeControlChars(alertText)}</p>
   {/if}
-  {#if versions?.length === 0}
+  {#if versions?.length === 0 && folder.status?.massDeletion === undefined}
     <section class="panel empty">
       {#if searchText !== '' || router.path !== ''}
         <h2>No matching versions</h2>
@@ -269,7 +229,7 @@ const commonFolder = (batch: readonly VersionView[]): string =>
         </p>
       {/if}
     </section>
-  {:else if versions !== undefined}
+  {:else if versions?.length}
     <section class="panel list" aria-label="Versions">
       <ul>
         {#each groups as group (group.key)}
@@ -278,11 +238,12 @@ const commonFolder = (batch: readonly VersionView[]): string =>
             {@render row(first)}
           {:else if first !== undefined}
             {@const isOpen = expandedGroups.has(group.key)}
+            {@const isCut = versions.length >= versionsMax && group === groups.at(-1)}
             <li>
               <div class="row">
                 <div class="what">
                   <p class="name">
-                    {countText(group.versions.length, 'file')}
+                    {isCut ? 'At least ' : ''}{countText(group.versions.length, 'file')}
                     in {escapeControlChars(commonFolder(group.versions)) || 'this folder'}
                   </p>
                   <p class="dim">
@@ -299,8 +260,8 @@ const commonFolder = (batch: readonly VersionView[]): string =>
                   {isOpen ? 'Hide files' : 'Show files'}
                 </button>
                 {#if canEdit}
-                  <button disabled={isBusy} onclick={() => restoreGroup(group.versions)}>
-                    Restore all {group.versions.length}
+                  <button disabled={isBusy} onclick={() => restoreGroup(first)}>
+                    Restore all{isCut ? '' : ` ${group.versions.length}`}
                   </button>
                 {/if}
               </div>

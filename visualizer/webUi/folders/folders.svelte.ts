@@ -1,9 +1,12 @@
 /** The client for the synced-folder API of the web UI server. */
 
 import type { Conflict, RegionAnswers, RegionQuestion, RegionStatus } from '../../../replication/index.ts';
-import { describeDelivery } from '../../../replication/messages/summary.ts';
+import { describeDelivery, unsyncedRestoreText } from '../../../replication/messages/summary.ts';
 import { callServer } from '../callServer.ts';
+import type { Command } from '../commands/command.svelte.ts';
+import { type Outcome, uiErrorText } from '../commands/outcome.ts';
 import { poll } from '../poll.ts';
+import { countText, escapeControlChars } from '../text.ts';
 
 export type RestoreRequest = Omit<Extract<RegionQuestion, { ask: 'restore' }>, 'ask'>;
 
@@ -73,6 +76,48 @@ export class Folder {
     return this.status === undefined || this.errorMessage !== ''
       ? `${text}; it is unknown whether other computers will get the change.`
       : `${text}; ${describeDelivery(this.status)}.`;
+  }
+
+  async describeRestore({
+    failed,
+    newer,
+    removed,
+    restored,
+    same,
+    unsynced = [],
+  }: RegionAnswers['restore']): Promise<Outcome> {
+    const syncedCount = restored.length - unsynced.length;
+    const parts = [
+      { count: syncedCount, outcome: 'restored' },
+      { count: removed.length, outcome: 'deleted' },
+      { count: same, outcome: 'unchanged' },
+      { count: newer.length, outcome: 'created later and kept' },
+      { count: unsynced.length, outcome: unsyncedRestoreText },
+      { count: failed.length, outcome: 'not restored' },
+    ] as const;
+    const counts = parts
+      .filter(({ count }) => count > 0)
+      .map(({ count, outcome }) => `${countText(count, 'file')} ${outcome}`)
+      .join(', ');
+    const summary = syncedCount + removed.length > 0 ? await this.describeChange(counts) : counts;
+    const reasons = failed.map(({ path, reason }) => `${escapeControlChars(path)}: ${uiErrorText(reason)}`);
+    return { kind: failed.length > 0 ? 'failed' : 'succeeded', text: [summary, ...reasons].join('\n') };
+  }
+
+  describeDeletion(subject: string): string {
+    return `Delete ${subject} on ${this.status?.may === 'read' ? 'this computer' : 'all computers'}`;
+  }
+
+  /** Asks the user, and then confirms the mass deletion with this ID, or else the loss of the hidden files too. */
+  confirmDeletion(command: Command, subject: string, id?: string): void {
+    const send = async (): Promise<undefined> => {
+      await this.request({ ask: 'allowDeletions', id });
+      await this.refresh();
+    };
+    const question = `${this.describeDeletion(subject)}?`;
+    const loss =
+      'Continue only if you meant to delete these files. They can be restored as old versions only for a limited time.';
+    void command.run(send, { confirm: { question, loss, action: 'Delete' } });
   }
 
   /** Estimates the remaining time of a transfer. Returns undefined until it has made progress. */

@@ -1,0 +1,97 @@
+/** A confirmation or an undo covers one mass deletion, and nothing else. */
+// @module-tag slow
+import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, test } from 'vitest';
+import type { FolderContext } from '../../../replication/replica/context.ts';
+import { restoreVersions } from '../../../replication/replica/history/restoring.ts';
+import { undoDeletion } from '../../../replication/replica/history/undoDeletion.ts';
+import { confirmDeletions, findMassDeletion } from '../../../replication/replica/massDeletion.ts';
+import { findGroupRestore, resultsMax } from '../../../replication/replica/versionQueries.ts';
+import { checkUndoOfMassDeletion } from '../../support/replication/massDeletions.ts';
+import { clock, createPair, exchange } from '../../support/replication/members.ts';
+import { treeOf } from '../../support/trees.ts';
+
+const operation = { clock, signal: new AbortController().signal };
+
+const syncedPair = async (fileCounts: Record<string, number>) => {
+  const pair = createPair();
+  for (const [folder, count] of Object.entries(fileCounts)) {
+    mkdirSync(join(pair.here, folder));
+    for (let index = 0; index < count; index++)
+      writeFileSync(join(pair.here, folder, `${index}`), `${folder} ${index}`);
+  }
+  await pair.exchangeAll();
+  return {
+    ...pair,
+    site: pair.eu.site as FolderContext,
+    remove: (path: string) => rmSync(join(pair.here, path), { recursive: true }),
+    foldersThere: () => Object.keys(treeOf(pair.there)).filter((path) => !path.includes('/')),
+  };
+};
+
+test.each([1, 2, 3, 4, 5, 6])(
+  'an undo brings back every file of the deletion and changes nothing else, with seed %i',
+  checkUndoOfMassDeletion,
+);
+
+test('a confirmation covers no deletion that follows it, even before the next scan', async () => {
+  const { eu, site, remove, exchangeAll, foldersThere } = await syncedPair({ photos: 120, letters: 100 });
+  remove('photos');
+  await exchange(eu);
+  confirmDeletions(site);
+  remove('letters');
+  await exchangeAll();
+  expect(foldersThere()).toEqual(['letters']);
+  expect(findMassDeletion(site.replica)).toMatchObject({ folder: 'letters', fileCount: 100 });
+});
+
+test('an unused confirmation covers no later deletion of the same files', async () => {
+  const { eu, here, site, remove, exchangeAll, foldersThere } = await syncedPair({ photos: 10 });
+  remove('photos');
+  await exchange(eu);
+  await undoDeletion(site, { id: findMassDeletion(site.replica)?.id ?? '', path: '' }, operation);
+  confirmDeletions(site);
+  await exchange(eu);
+  expect(Object.keys(treeOf(here))).toHaveLength(11);
+  remove('photos');
+  await exchangeAll();
+  expect(foldersThere()).toEqual(['photos']);
+});
+
+test('a deletion that has grown is neither confirmed nor undone under its old ID', async () => {
+  const { eu, site, remove } = await syncedPair({ photos: 120, letters: 2 });
+  remove('photos');
+  await exchange(eu);
+  const id = findMassDeletion(site.replica)?.id ?? '';
+  remove('letters/0');
+  await exchange(eu);
+  expect(() => confirmDeletions(site, id)).toThrow('has changed');
+  await expect(undoDeletion(site, { id, path: '' }, operation)).rejects.toThrow('has changed');
+});
+
+test('an undo does not bring back a deletion that was confirmed just before', async () => {
+  const { eu, site, remove, exchangeAll, foldersThere } = await syncedPair({ photos: 110, letters: 5, notes: 5 });
+  remove('photos');
+  await exchange(eu);
+  confirmDeletions(site);
+  await exchange(eu);
+  for (const folder of ['letters', 'notes']) remove(folder);
+  await exchange(eu);
+  await undoDeletion(site, { id: findMassDeletion(site.replica)?.id ?? '', path: '' }, operation);
+  await exchangeAll();
+  expect(foldersThere()).toEqual(['letters', 'notes']);
+});
+
+test('a group of versions is restored whole, although a listing cuts it short', async () => {
+  const { eu, here, site, remove } = await syncedPair({ photos: resultsMax + 20 });
+  const before = treeOf(here);
+  remove('photos');
+  await exchange(eu);
+  confirmDeletions(site);
+  await exchange(eu);
+  const [newest] = site.replica.history.list('', resultsMax);
+  const request = findGroupRestore(site.replica, '', { path: newest?.file.path ?? '', untilMs: newest?.untilMs ?? 0 });
+  await restoreVersions(site, request, operation);
+  expect(treeOf(here)).toEqual(before);
+});
