@@ -5,17 +5,22 @@
  *
  * Linux also reveals who owns a connection. There, the same user needs no token for machine files and `isochron/inspect`.
  * Everything that has a role needs the token, or else a viewer's old tab would gain the rights of the next server.
+ *
+ * Another site cannot supply the token, so only requests without it need the checks of `Host` and `Origin`. A proxy that
+ * rewrites `Host` or ends TLS would fail those checks.
  */
 import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import type { IncomingMessage } from 'node:http';
+import { isLoopback } from '../../bus/nats/servers.ts';
 import { toHex, utf8 } from '../../protocol/bytes.ts';
 import { equalBytes } from '../../protocol/crypto.ts';
 import { isOwnSocket, socketTablePaths } from '../../runtime/inspect/socketUsers.ts';
+import type { Route } from '../../runtime/observability/httpRoutes.ts';
 import { createRandom } from '../../runtime/world/random.ts';
 
 const tokenBytes = 16;
-const tokenPrefixPattern = /^\/([0-9a-f]{32})(?=\/)/;
+const tokenPrefixPattern = /^\/([0-9a-f]{32})(?=[/?]|$)/;
 
 const requestsWithToken = new WeakSet<IncomingMessage>();
 
@@ -28,9 +33,19 @@ export const createAccessToken = (): string => toHex(createRandom().bytes(tokenB
 export const takeAccessToken = (request: IncomingMessage, token: string): void => {
   const [prefix, presentedToken] = tokenPrefixPattern.exec(request.url ?? '') ?? [];
   if (prefix === undefined || presentedToken === undefined) return;
-  request.url = request.url?.slice(prefix.length);
+  if (request.url?.[prefix.length] === '/') request.url = request.url.slice(prefix.length);
   if (equalBytes(utf8(presentedToken), utf8(token))) requestsWithToken.add(request);
 };
+
+/** The page's relative URLs need the slash after the token. The redirect is relative too, so it keeps a proxy's prefix. */
+export const finalSlashRoute: Route = {
+  matches: ({ path }) => tokenPrefixPattern.exec(path)?.[0] === path,
+  handle: ({ path, response }) => void response.writeHead(302, { Location: `.${path}/` }).end(),
+};
+
+/** Whether a URL names this machine. The names below `localhost` are reserved for it (RFC 6761). */
+export const isLocalUrl = (url: string): boolean =>
+  URL.canParse(url) && isLoopback(new URL(url).hostname.replace(/^.+\.localhost$/, 'localhost'));
 
 export const hasAccessToken = (request: IncomingMessage): boolean => requestsWithToken.has(request);
 

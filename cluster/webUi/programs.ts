@@ -18,12 +18,11 @@
  *
  * The last ten runs of each program are kept in memory and on disk. In total, the server holds up to 10,000 actors, 100
  * finished runs and 64 MB of data. Any local web page may report, but only the web UI's own origin may read or send.
- * Requests from other local users get status 403 (access.ts).
+ * Requests from other local users get status 403. A request with the token passes all of these checks (access.ts).
  */
 
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http';
 import { BadRequestError } from '../../bus/errors.ts';
-import { isLoopback } from '../../bus/nats/servers.ts';
 import { utf8 } from '../../protocol/bytes.ts';
 import {
   type PreviewReply,
@@ -46,13 +45,12 @@ import {
 import type { Clock } from '../../timing/clock.ts';
 import {
   ForeignUserError,
-  hasLoopbackHost,
   isSameOrigin,
   OriginError,
   parseValidatedJson,
   toHttpErrorResponse,
 } from '../service/requests.ts';
-import { isOwnUser, mayReport } from './access.ts';
+import { hasAccessToken, isLocalUrl, isOwnUser, mayReport } from './access.ts';
 import { ProgramRegistry } from './programRegistry.ts';
 import type { RunStore } from './runStore.ts';
 
@@ -125,9 +123,11 @@ interface HubRoute extends Route {
 }
 
 /** @throws OriginError */
-const checkOrigin = ({ request: { headers } }: RequestContext, route: HubRoute | undefined): void => {
-  if (route === undefined) return;
-  if (!hasLoopbackHost(headers)) throw new OriginError('Host', 'expected a local host name, such as localhost');
+const checkOrigin = ({ request }: RequestContext, route: HubRoute | undefined): void => {
+  if (route === undefined || hasAccessToken(request)) return;
+  const { headers } = request;
+  if (!isLocalUrl(`http://${headers.host}`))
+    throw new OriginError('Host', 'expected a local host name, such as localhost');
   if (route.allowsLocalOrigins && !isLocalOrigin(headers)) throw new OriginError('Origin', 'expected a local origin');
   if (!route.allowsLocalOrigins && !isSameOrigin(headers))
     throw new OriginError('Origin', 'expected the origin of this web UI');
@@ -152,12 +152,8 @@ const restrictToOwnUser = (route: HubRoute): HubRoute => ({
  * Checks for a local origin. The origin `null` is rejected: local files send it, but so can a sandboxed frame on any
  * website.
  */
-const isLocalOrigin = (headers: IncomingHttpHeaders): boolean => {
-  const { origin } = headers;
-  return (
-    isSameOrigin(headers) || (origin !== undefined && URL.canParse(origin) && isLoopback(new URL(origin).hostname))
-  );
-};
+const isLocalOrigin = (headers: IncomingHttpHeaders): boolean =>
+  isSameOrigin(headers) || isLocalUrl(headers.origin ?? '');
 
 const allowOrigin = ({ headers: { origin } }: IncomingMessage, response: ServerResponse): void => {
   if (origin !== undefined) response.setHeader('Access-Control-Allow-Origin', origin);
@@ -253,6 +249,8 @@ const startEventStream = (response: ServerResponse): ((data: object) => void) =>
     'Content-Type': 'text/event-stream',
     'Cache-Control': 'no-store',
     'X-Content-Type-Options': 'nosniff',
+    // nginx would otherwise hold back the events.
+    'X-Accel-Buffering': 'no',
   });
   response.flushHeaders();
   return (data) => {

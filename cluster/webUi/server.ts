@@ -20,12 +20,12 @@ import { type ClusterFiles, clusterPaths, readNkey } from '../files/clusterFiles
 import type { Caller, FoundCluster } from '../findCluster.ts';
 import { LogReader } from '../logs/logReader.ts';
 import { readSite } from '../membership/undelivered.ts';
-import { hasLoopbackHost, isSameOrigin, OriginError, toHttpErrorResponse } from '../service/requests.ts';
+import { toHttpErrorResponse } from '../service/requests.ts';
 import { watchingDevices } from '../status/deviceViews.ts';
 import type { Gatherer } from '../status/gather.ts';
 import { Timeline } from '../status/timeline.ts';
 import type { LogLine } from '../status/view.ts';
-import { createAccessToken, hasAccessToken, takeAccessToken } from './access.ts';
+import { createAccessToken, finalSlashRoute, hasAccessToken, isLocalUrl, takeAccessToken } from './access.ts';
 import { createProgramHub, type ProgramHub } from './programs.ts';
 import { RunStore } from './runStore.ts';
 import { notFoundResponse, serveStaticFile } from './staticFiles.ts';
@@ -209,9 +209,12 @@ const listen = async (options: WebUiOptions, port: number): Promise<WebUiServer>
 
 // ── Requests ────────────────────────────────────────────────────────────────
 
+const newAddressAdvice = 'Run isochron viz (with --operator to make changes), and open the address that it prints.';
+
 const checkHost = ({ request }: RequestContext): void => {
-  if (!hasLoopbackHost(request.headers))
-    throw new IsochronError('HOST_REFUSED', 403, 'the web UI accepts only local host names, such as localhost');
+  if (hasAccessToken(request) || isLocalUrl(`http://${request.headers.host}`)) return;
+  const reason = 'This address has expired, or is incomplete. Without its token, only local host names are accepted.';
+  throw new IsochronError('HOST_REFUSED', 403, `${reason} ${newAddressAdvice}`);
 };
 
 const createRoutes = (options: WebUiOptions): readonly Route[] => {
@@ -221,6 +224,7 @@ const createRoutes = (options: WebUiOptions): readonly Route[] => {
     ...(folders === undefined ? [] : [requireToken({ path: '/folders', handle: delegateTo(folders) })]),
     ...(cluster === undefined ? [] : createHistoryRoutes(cluster.history).map(requireToken)),
     { path: '/about', handle: ({ request }) => jsonResponse(200, describeServer(options, request)) },
+    finalSlashRoute,
     { matches: () => true, handle: serveStaticFile },
   ];
 };
@@ -234,11 +238,8 @@ const delegateTo =
 const requireToken = (route: Route): Route => ({
   ...route,
   handle: (context) => {
-    if (!isSameOrigin(context.request.headers)) throw new OriginError('Origin', 'expected the origin of this web UI');
     if (hasAccessToken(context.request)) return route.handle(context);
-    const message =
-      'This address has expired. Run isochron viz (with --operator to make changes), and open the address that it prints.';
-    throw new IsochronError('KEY_DENIED', 403, message);
+    throw new IsochronError('KEY_DENIED', 403, `This address has expired. ${newAddressAdvice}`);
   },
 });
 
@@ -277,9 +278,7 @@ const handleUpgrade = async (
   request: IncomingMessage,
   socket: Socket,
 ): Promise<void> => {
-  const { headers, url } = request;
-  const isAllowed = url === '/bus' && hasLoopbackHost(headers) && isSameOrigin(headers) && hasAccessToken(request);
-  const upstream = isAllowed ? getUpstream?.() : undefined;
+  const upstream = request.url === '/bus' && hasAccessToken(request) ? getUpstream?.() : undefined;
   if (upstream === undefined)
     return void socket.end('HTTP/1.1 403 Forbidden\r\nConnection: close\r\nContent-Length: 0\r\n\r\n');
   // Many processes that serve the web UI never have a tab, so the bridge is loaded on first use.

@@ -1,6 +1,6 @@
 /**
  * The web UI backend for synced folders. It forwards requests from the browser to the replicas.
- * The web UI's server has already checked their origin and token.
+ * The web UI's server has already checked their token.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { basename, isAbsolute, join } from 'node:path';

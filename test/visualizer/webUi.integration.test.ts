@@ -324,15 +324,16 @@ const status = (url: string, headers: Readonly<Record<string, string>>): Promise
     request.on('error', reject);
   });
 
-it('rejects requests with a foreign Host or Origin header', async () => {
+it('rejects requests with a foreign Host or Origin header, unless they have the token', async () => {
   const { host, origin } = new URL(viewer);
   const websocket = { Connection: 'Upgrade', Upgrade: 'websocket' };
   const answers = await Promise.all([
     status(`${origin}/about`, { Host: 'evil.example' }),
-    status(new URL('bus', viewer).href, { ...websocket, Host: host, Origin: 'http://evil.example' }),
+    status(`${origin}/bus`, { ...websocket, Host: host, Origin: 'http://evil.example' }),
     status(`${origin}/about`, { Host: `localhost:${new URL(viewer).port}` }),
+    status(new URL('about', viewer).href, { Host: 'proxy.example' }),
   ]);
-  expect(answers).toEqual([403, 403, 200]);
+  expect(answers).toEqual([403, 403, 200, 200]);
 });
 
 it('removes a validator and replaces the token key, refuses to remove the last one, and follows replaced keys', async () => {

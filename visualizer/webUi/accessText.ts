@@ -7,4 +7,6 @@ export const readOnlyAdvice =
 const newAddressAdvice = 'run isochron viz (with --operator to make changes), and open the address that it prints.';
 
 export const serverGoneText = `The connection to the web UI server was lost. If its command has exited, this address has expired: ${newAddressAdvice}`;
+export const socketRefusedText =
+  'The web UI server responds, but its WebSocket cannot be opened. If you use a proxy, it must forward WebSocket upgrades.';
 export const tokenEndedText = `This address has expired, or is incomplete. An address works only while the command that served it is running. For a new one, ${newAddressAdvice}`;

@@ -1,8 +1,10 @@
 /** Manages the tab's connection to the web UI's server, and explains why it is down. */
 import { standaloneClusterName } from '../../bus/findProcesses.ts';
 import type { ServerInfo, UiRole } from '../../cluster/webUi/tabMessages.ts';
-import { serverGoneText, tokenEndedText } from './accessText.ts';
+import { errorText } from '../../protocol/errors.ts';
+import { socketRefusedText, tokenEndedText } from './accessText.ts';
 import { BrowserBus } from './bus.ts';
+import { callServer } from './callServer.ts';
 import { ClusterSource } from './clusterSource.ts';
 import { ClusterWatch } from './overview/clusterWatch.svelte.ts';
 import { ConversationWatch } from './sequence/conversationWatch.ts';
@@ -32,9 +34,9 @@ export class Session {
   }
 
   async #start(): Promise<void> {
-    const info = await fetchServerInfo();
+    const { info, problem } = await fetchServerInfo();
     this.serverInfo = info;
-    this.#report(info === undefined ? serverGoneText : info.role === null ? tokenEndedText : '');
+    this.#report(problem);
     if (info === undefined) setTimeout(() => void this.#start(), retryMs);
     else if (info.role !== null && (info.cluster !== null || info.server !== undefined))
       this.#connect(info.cluster, info.role);
@@ -52,11 +54,11 @@ export class Session {
         const { messages, watch } = this.connected ?? {};
         if (isConnected)
           messages?.conversation.addNote(Date.now(), 'The connection was lost, so messages may be missing');
+        if (reason === undefined) void this.#diagnose(isConnected);
         isConnected = false;
         watch?.connection.markLost();
         const peer = cluster === null ? 'application' : 'cluster';
-        if (reason === undefined) void this.#diagnose();
-        else this.#report(`The ${peer} cannot be reached: ${reason}. Reconnecting…`);
+        if (reason !== undefined) this.#report(`The ${peer} cannot be reached: ${reason}. Reconnecting…`);
       },
       onApplications: (count) => {
         this.#report(count === 0 ? applicationGoneText : '');
@@ -66,12 +68,10 @@ export class Session {
   }
 
   /** A browser does not reveal why a WebSocket was refused, so an ordinary request finds that out. */
-  async #diagnose(): Promise<void> {
+  async #diagnose(wasConnected: boolean): Promise<void> {
     const revision = this.#revision;
-    const info = await fetchServerInfo();
-    if (revision !== this.#revision) return;
-    if (info === undefined) this.#report(serverGoneText);
-    else if (info.role === null) this.#report(tokenEndedText);
+    const { problem } = await fetchServerInfo();
+    if (revision === this.#revision) this.#report(problem || (wasConnected ? '' : socketRefusedText));
   }
 
   #report(message: string): void {
@@ -86,8 +86,9 @@ const createConnection = (bus: BrowserBus, { isCluster }: { readonly isCluster: 
   return { bus, source: new ClusterSource(bus, watch, { hasLogs: isCluster }), watch, messages };
 };
 
-/** Returns undefined if the server does not respond. */
-const fetchServerInfo = (): Promise<ServerInfo | undefined> =>
-  fetch('about')
-    .then((response) => response.json() as Promise<ServerInfo>)
-    .catch(() => undefined);
+/** `problem` says why this address gives no access to the server, or is empty. */
+const fetchServerInfo = (): Promise<{ readonly info?: ServerInfo; readonly problem: string }> =>
+  (callServer('about') as Promise<ServerInfo>).then(
+    (info) => ({ info, problem: info.role === null ? tokenEndedText : '' }),
+    (error: unknown) => ({ problem: errorText(error) }),
+  );

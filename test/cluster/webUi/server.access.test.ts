@@ -38,6 +38,8 @@ const endedToken = `/${'0'.repeat(32)}`;
 const upgrade = { connection: 'upgrade', upgrade: 'websocket' };
 const ownPage = { host: 'localhost:1', origin: 'http://localhost:1' };
 const otherLocalPage = { host: 'localhost:1', origin: 'http://localhost:2' };
+const proxiedPage = { host: 'page.test', origin: 'https://page.test' };
+const rewrittenHost = { host: '127.0.0.1:1', origin: 'https://page.test' };
 
 test('the server listens only on the loopback interface', async () => {
   expect(new URL(await serve()).hostname).toBe('127.0.0.1');
@@ -49,17 +51,34 @@ test.each<[string, Record<string, string>, string | number]>([
   ['/about', { host: 'localhost.page.test' }, 'HOST_REFUSED'],
   ['/about', { host: '127.0.0.1.page.test' }, 'HOST_REFUSED'],
   ['/about', { host: 'not a host' }, 'HOST_REFUSED'],
+  ['/about', { host: 'app.localhost:1' }, 200],
+  ['/about', { host: 'app.localhost.page.test' }, 'HOST_REFUSED'],
+  ['/about', { host: 'applocalhost' }, 'HOST_REFUSED'],
+  ['/TOKEN/about', proxiedPage, 200],
+  [`${endedToken}/about`, proxiedPage, 'HOST_REFUSED'],
+  ['/TOKEN', proxiedPage, 302],
+  [endedToken, {}, 302],
+  [endedToken, proxiedPage, 'HOST_REFUSED'],
   ['/index.html', {}, 200],
   ['/../webUi/index.html', {}, 'NOT_FOUND'],
   ['/assets/../index.html', {}, 'NOT_FOUND'],
   ['/TOKEN/timeline', {}, 200],
-  ['/TOKEN/timeline', otherLocalPage, 'ORIGIN_DENIED'],
+  ['/TOKEN/timeline', proxiedPage, 200],
+  ['/TOKEN/timeline', rewrittenHost, 200],
+  ['/timeline', rewrittenHost, 'KEY_DENIED'],
   [`${endedToken}/timeline`, {}, 'KEY_DENIED'],
   ['/TOKEN/logs', {}, 200],
   ['/logs', {}, 'KEY_DENIED'],
   ['/programs/steps', { 'sec-fetch-site': 'cross-site' }, 'ORIGIN_DENIED'],
   ['/programs/steps', { 'sec-fetch-site': 'same-site' }, 'ORIGIN_DENIED'],
   ['/programs/steps', otherLocalPage, 'ORIGIN_DENIED'],
+  ['/programs/steps', proxiedPage, 'HOST_REFUSED'],
+  [`${endedToken}/programs/events`, rewrittenHost, 'ORIGIN_DENIED'],
+  ['/TOKEN/programs/events', proxiedPage, 'METHOD_NOT_ALLOWED'],
+  ['/TOKEN/programs/events', rewrittenHost, 'METHOD_NOT_ALLOWED'],
+  ['/programs/events', { host: 'app.localhost', origin: 'http://app.localhost' }, 'METHOD_NOT_ALLOWED'],
+  ['/programs/events', { origin: 'http://app.localhost' }, 'ORIGIN_DENIED'],
+  ['/programs/reports', { origin: 'http://app.localhost' }, 'METHOD_NOT_ALLOWED'],
   ['/programs/stream', otherLocalPage, 'ORIGIN_DENIED'],
   ['/programs/events', otherLocalPage, 'ORIGIN_DENIED'],
   ['/programs/preview', otherLocalPage, 'ORIGIN_DENIED'],
@@ -78,8 +97,9 @@ test.each([
   ['/bus', ownPage, 403],
   [`${endedToken}/bus`, ownPage, 403],
   ['/TOKEN/nats', ownPage, 403],
-  ['/TOKEN/bus', otherLocalPage, 403],
-  ['/TOKEN/bus', { host: 'page.test', origin: 'http://page.test' }, 403],
+  ['/TOKEN/bus', proxiedPage, 400],
+  ['/TOKEN/bus', rewrittenHost, 400],
+  [`${endedToken}/bus`, rewrittenHost, 403],
 ])('a WebSocket to %s with %j: %i', async (path, headers, status) => {
   expect(await verdictOf(path, { ...upgrade, ...headers })).toBe(status);
 });

@@ -109,8 +109,7 @@ it.each(['viewer', 'operator'] as const)(
     const { origin } = new URL(url);
     for (const base of [origin, `${origin}/${'0'.repeat(32)}`])
       expect(await statusOf({ ask: 'status' }, {}, 0, base)).toBe(403);
-    expect(await statusOf({ ask: 'status' }, { origin: 'http://evil.example' })).toBe(403);
-    expect(await statusOf({ ask: 'status' }, { host: 'evil.example' })).toBe(403);
+    expect(await statusOf({ ask: 'status' }, { host: 'proxy.example', origin: 'https://proxy.example' })).toBe(200);
     expect(await statusOf({ ask: 'status' }, {}, 1)).toBe(404);
     expect(await statusOf({ ask: 'everything' })).toBe(400);
   },

@@ -7,18 +7,19 @@ interface Props {
 }
 const { text }: Props = $props();
 let isCopied = $state(false);
+
+/** Browsers offer the clipboard only in a secure context, which a proxy without TLS is not. */
+const copy = async (): Promise<void> => {
+  await navigator.clipboard.writeText(text);
+  isCopied = true;
+};
 </script>
 
 <div class="copy">
   <code>{escapeControlChars(text)}</code>
-  <button
-    onclick={async () => {
-      await navigator.clipboard.writeText(text);
-      isCopied = true;
-    }}
-  >
-    Copy
-  </button>
+  {#if isSecureContext}
+    <button onclick={copy}>Copy</button>
+  {/if}
   <span class="good" role="status">{isCopied ? 'Copied' : ''}</span>
 </div>
 
