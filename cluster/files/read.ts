@@ -110,7 +110,8 @@ export const refuseOverwriteError = (file: string, option = '--out'): FileError 
     `expected a new file for ${option}, or one that this command wrote; the existing file contains something else`,
   );
 
-const decodeText = (source: string, bytes: Uint8Array): string => {
+/** @throws FileError */
+export const decodeText = (source: string, bytes: Uint8Array): string => {
   try {
     return decodeTextFile(bytes);
   } catch (cause) {

@@ -8,8 +8,9 @@
 import { join } from 'node:path';
 import ignore from 'ignore';
 import { FileError, systemCodeOf } from '../../cluster/errors.ts';
-import { readText } from '../../cluster/files/read.ts';
+import { decodeText, readBytes } from '../../cluster/files/read.ts';
 import { splitLines, stripInvisibleCharacters } from '../../protocol/text.ts';
+import { isUtf16 } from '../../protocol/textFile.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { ancestorsOf, ignoreFile, privateDirName, serverFolder } from '../messages/paths.ts';
 import { isSelected, readSelection, type Selection, selectionFile } from './selectionFile.ts';
@@ -204,10 +205,16 @@ const parseReplicaRules = ({ selection, texts }: RuleFiles): IgnoreRules => {
   };
 };
 
+const mixedEncodingMessage =
+  'expected UTF-8 text, found UTF-16 that may be mixed with another encoding: check its rules, and save it again as UTF-8';
+
 /** Returns the file's text, an empty string if it does not exist, or the read error. */
 export const readIgnoreFile = (file: string): string | FileError => {
   try {
-    return readText(file);
+    const bytes = readBytes(file);
+    const text = decodeText(file, bytes);
+    // UTF-8 rules that were appended to UTF-16 decode as characters from U+0100 upwards, and would be lost unnoticed.
+    return isUtf16(bytes) && /[\u0100-\uffff]/.test(text) ? new FileError(file, '', mixedEncodingMessage) : text;
   } catch (error) {
     if (!(error instanceof FileError)) throw error;
     return systemCodeOf(error.cause) === 'ENOENT' ? '' : error;

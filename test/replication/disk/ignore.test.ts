@@ -170,6 +170,29 @@ describe('an unreadable ignore file blocks syncing, because it may list secrets'
     expect(new EffectiveRules(root, undefined).isIgnored('secret.key', false)).toBe(true);
     expect(new EffectiveRules(root, undefined).isIgnored('plan.txt', false)).toBe(false);
   });
+
+  const utf16 = (text: string): Buffer => Buffer.from(text, 'utf16le');
+  const rulesOf = (file: string, ...parts: readonly Buffer[]): EffectiveRules => {
+    const root = temporaryDirectory();
+    mkdirSync(join(root, '.isochron'));
+    writeFileSync(join(root, file), Buffer.concat(parts));
+    return new EffectiveRules(root, undefined);
+  };
+
+  it.each(['.isochronignore', '.isochron/ignore'])('UTF-16 with appended UTF-8, in %s', (file) => {
+    for (const convert of [utf16, (text: string) => utf16(text).swap16()])
+      for (const appended of ['secrets\n', 'secret\n', 'a\n', 'geh\u00e4use\r\n'])
+        for (const laterRule of ['', '*.log\r\n']) {
+          const rules = rulesOf(file, convert('\ufeff*.tmp\r\n'), Buffer.from(appended), convert(laterRule));
+          expect(rules.isIgnored('plan.txt', false)).toBe(true);
+          expect(rules.problems).toEqual([{ path: file, reason: expect.stringContaining('save it again as UTF-8') }]);
+        }
+  });
+
+  it('only UTF-16 is limited to the characters below U+0100', () => {
+    const contents = [utf16('\ufeff\u00ff\n'), utf16('\ufeff\u0100\n'), Buffer.from('\ufeff\u0100\n')];
+    expect(contents.map((content) => rulesOf('.isochronignore', content).problems.length)).toEqual([0, 1, 0]);
+  });
 });
 
 describe('selective sync with --only', () => {
