@@ -36,11 +36,7 @@ export const recentActivity = ({ history, records }: Replica): readonly FolderAc
   const replacedFiles = new Set(replaced.filter(({ file }) => file.kind === 'file').map(({ file }) => file.path));
   const successors = [...replacedFiles].flatMap((path) => records.file(path)?.versions ?? []);
   const current = [...newest, ...successors, ...records.conflicts(rowsMax).flatMap(({ versions }) => versions)];
-  // A replaced creation says little, unless another replica created the same path.
-  const creations = replaced.filter(({ type }) => type === 'CREATE');
-  const isContested = ({ file, region }: ChangeEvent): boolean =>
-    creations.some((other) => other.region !== region && other.file.path === file.path);
-  const activities = [...current, ...replaced.filter((version) => version.type !== 'CREATE' || isContested(version))]
+  const activities = [...current, ...replaced]
     .filter(({ file }) => file.kind === 'file' || (file.kind === 'deleted' && replacedFiles.has(file.path)))
     .flatMap(toActivities);
   // Changes up to these times may be missing, because their list was cut off.
@@ -49,7 +45,7 @@ export const recentActivity = ({ history, records }: Replica): readonly FolderAc
     newest.length < rowsMax ? 0 : startOf(newest.at(-1) as ChangeEvent),
   ];
   return groupActivities(
-    activities.sort((a, b) => b.atMs - a.atMs),
+    activities.sort((a, b) => a.atMs - b.atMs || (a.path < b.path ? -1 : 1)),
     Math.max(...cutoffTimes),
   );
 };
@@ -66,30 +62,37 @@ const toActivities = (version: ChangeEvent): readonly Activity[] => {
 };
 
 interface ActivityGroup {
-  readonly newestActivity: Activity;
+  newestActivity: Activity;
   readonly paths: Set<string>;
   /** The time of the oldest activity in the group. */
-  sinceMs: number;
+  readonly sinceMs: number;
 }
 
-const groupActivities = (newestFirst: readonly Activity[], cutoffMs: number): readonly FolderActivity[] => {
+const isSimilar = (a: Activity, b: Activity): boolean =>
+  a.region === b.region && a.what === b.what && (a.what !== 'committed' || a.path === b.path);
+
+/** Groups are built from the oldest activity onwards, so that a later change can only extend a group or start one. */
+const groupActivities = (oldestFirst: readonly Activity[], cutoffMs: number): readonly FolderActivity[] => {
   const groups: ActivityGroup[] = [];
-  for (const activity of newestFirst) {
-    const acceptsActivity = ({ newestActivity, sinceMs }: ActivityGroup): boolean =>
-      newestActivity.region === activity.region &&
-      newestActivity.what === activity.what &&
-      (activity.what !== 'committed' || newestActivity.path === activity.path) &&
-      sinceMs - activity.atMs < groupGapMs;
-    const group = groups.findLast(acceptsActivity);
-    if (group === undefined && groups.length === groupsMax) break;
-    if (group === undefined)
-      groups.push({ newestActivity: activity, paths: new Set([activity.path]), sinceMs: activity.atMs });
-    else {
-      group.paths.add(activity.path);
-      group.sinceMs = activity.atMs;
+  let openGroups: ActivityGroup[] = [];
+  for (const activity of oldestFirst) {
+    const { atMs, path, what } = activity;
+    openGroups = openGroups.filter(({ newestActivity }) => atMs - newestActivity.atMs < groupGapMs);
+    // A restore must not merge with the addition that preceded the deletion, nor a second deletion with the first.
+    const hasDeleted = ({ newestActivity, paths }: ActivityGroup) =>
+      newestActivity.what === 'deleted' && paths.has(path);
+    if (what !== 'deleted' && openGroups.some(hasDeleted)) openGroups = [];
+    let group = openGroups.find(({ newestActivity }) => isSimilar(newestActivity, activity));
+    if (group === undefined) {
+      group = { newestActivity: activity, paths: new Set(), sinceMs: atMs };
+      groups.push(group);
+      openGroups.push(group);
     }
+    group.newestActivity = activity;
+    group.paths.add(path);
   }
-  return groups.map(({ newestActivity: { atMs, region, what }, paths, sinceMs }) => ({
+  groups.sort((a, b) => b.newestActivity.atMs - a.newestActivity.atMs);
+  return groups.slice(0, groupsMax).map(({ newestActivity: { atMs, region, what }, paths, sinceMs }) => ({
     region,
     what,
     atMs,

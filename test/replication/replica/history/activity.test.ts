@@ -33,7 +33,29 @@ it('additions, changes, deletions and commits are grouped by author and time', a
     ['us', 'deleted', 'plan'],
     ['eu', 'committed', 'site'],
     ['us', 'changed', 'photos/a photos/b'],
-    ['eu', 'added', 'photos/c'],
+    ['eu', 'added', 'photos/a photos/b photos/c plan'],
   ];
   expect(seen).toEqual([news, news]);
+});
+
+it('a listed change stays as it is when its files are later edited, deleted or put back', async () => {
+  const { here, eu, us, exchangeAll } = createPair();
+  const paths = Array.from({ length: 18 }, (_, index) => join(here, `photo${index}`));
+  const write = (text: string) => (path: string) => writeFileSync(path, text + path);
+  const steps = [
+    ['added', 18, write('one')],
+    ['changed', 3, write('edited')],
+    ['deleted', 5, (path: string) => rmSync(path)],
+    ['added', 5, write('one')],
+    ['deleted', 4, (path: string) => rmSync(path)],
+    ['added', 4, write('one')],
+  ] as const;
+  let feeds = [eu, us].map(({ site }) => recentActivity(site.replica));
+  for (const [what, count, change] of steps) {
+    for (const path of paths.slice(0, count)) change(path);
+    await exchangeAll();
+    const expected = feeds.map((feed) => [expect.objectContaining({ what, count, isPartial: false }), ...feed]);
+    feeds = [eu, us].map(({ site }) => recentActivity(site.replica));
+    expect(feeds).toEqual(expected);
+  }
 });
