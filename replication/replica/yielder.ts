@@ -1,5 +1,6 @@
 /** Cooperative multitasking for scans and transfers, which share one thread with the other actors. */
 
+import { setMaxListeners } from 'node:events';
 import type { Clock } from '../../timing/clock.ts';
 import { delay } from '../../timing/waiting.ts';
 
@@ -15,6 +16,8 @@ export class Yielder {
 
   /** @param intervalMs maximum time between yields */
   constructor(clock: Clock, signal: AbortSignal, intervalMs = yieldIntervalMs) {
+    // All the files of a batch may wait on this signal at once, which is not a leak.
+    setMaxListeners(0, signal);
     this.#clock = clock;
     this.#signal = signal;
     this.#intervalMs = intervalMs;
