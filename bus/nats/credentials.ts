@@ -89,7 +89,10 @@ export const createConnector = (options: ConnectorOptions, delayMs: () => number
           `${servers.length > 1 ? 'one of the servers' : 'the server'} at ${displayUrls} ${describeRejection()}`,
           { cause },
         );
-      throw new BusUnavailableError(`no NATS server at ${displayUrls}: ${errorText(cause)}`, {
+      // If a socket closes without an error, nats.js reports only that Node.js has provided none.
+      const isClosed = cause instanceof errors.ConnectionError && cause.cause === undefined;
+      const reason = isClosed ? 'the connection was closed before the server answered' : errorText(cause);
+      throw new BusUnavailableError(`no NATS server at ${displayUrls}: ${reason}`, {
         cause,
         server: displayUrls,
       });
