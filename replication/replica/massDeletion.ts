@@ -51,6 +51,8 @@ const heldFilesKey = 'heldFiles';
 const deletedPathsKey = 'massDeletionPaths';
 /** Metadata key for the time of the last confirmed deletion, in Unix ms. A later mass deletion does not include it. */
 const confirmedAtKey = 'deletionConfirmedAt';
+/** Metadata key that is set once the user has begun to undo the current mass deletion. */
+const undoKey = 'massDeletionUndo';
 /** The key under which a mass deletion is reported in `ReplicaContext.failures`. */
 const failureKey = 'deletions_wait';
 const idLength = 8;
@@ -88,6 +90,13 @@ export const holdsAnyOf = (replica: Replica, paths: readonly string[]): boolean 
   return paths.some((path) => heldPaths.has(path));
 };
 
+export const beginUndo = ({ records, tables }: Replica): Promise<void> =>
+  tables.write(() => records.setMetadata(undoKey, true));
+
+/** Whether an undo has yet to bring back some of these paths. However few they are, their deletion must not be synced. */
+export const isUndoIncomplete = (replica: Replica, missingPaths: ReadonlySet<string>): boolean =>
+  replica.records.metadata(undoKey) === true && holdsAnyOf(replica, [...missingPaths]);
+
 /** Returns what a path of a mass deletion held last, or undefined if another replica has deleted or recreated it since. */
 export const findLastVersion = (replica: Replica, path: string, isHeld: boolean): FileMetadata | undefined => {
   const versions = replica.records.file(path)?.versions;
@@ -122,6 +131,7 @@ export const releaseDeletions = async ({ deletionGuard, failures, replica }: Loc
     await replica.tables.write(() => {
       replica.records.setMetadata(heldDeletionsKey, 0);
       replica.records.removeMetadata(deletedPathsKey);
+      replica.records.removeMetadata(undoKey);
     });
   deletionGuard.heldCount = 0;
   failures.delete(failureKey);
@@ -133,8 +143,6 @@ interface Hold {
   /** When the first of the paths disappeared, in Unix ms. It is ignored if deletions are already held. */
   readonly sinceMs: number;
   readonly vanishedCount: number;
-  /** The number of known files, without directories. */
-  readonly knownFileCount: number;
 }
 
 /** Stores the mass deletion, and reports it as a failure. */
@@ -143,12 +151,13 @@ export const holdDeletions = async (context: LocalContext, hold: Hold, yielder: 
   const earlier = readHeldFiles(replica);
   const heldSinceMs = earlier?.sinceMs || hold.sinceMs;
   const held = [...hold.paths].sort();
-  const folder = held.reduce(commonAncestorOf);
+  // The folder never narrows, or files that come back would make the synced part disappear from the deletion.
+  const folder = held.reduce(commonAncestorOf, earlier?.deletion?.folder ?? held[0] ?? '');
   const { paths: synced, sinceMs } = await findSyncedPart(replica, folder, heldSinceMs, yielder);
   const heldSize = await measure(held, (path) => replica.records.file(path)?.disk, yielder);
   const syncedSize = await measure(synced, (path) => findLastVersion(replica, path, false), yielder);
   const id = hashOf(utf8(JSON.stringify([heldSinceMs, held, synced]))).slice(0, idLength);
-  const counts = { gone: heldSize.count, all: hold.knownFileCount };
+  const counts = { gone: heldSize.count, all: replica.records.counts().files };
   const subject = counts.gone > 0 ? `${counts.gone} of ${counts.all} files` : `${hold.vanishedCount} empty directories`;
   const failure = `${subject} have vanished; these deletions were not synced to other computers. ${adviceText(disk.root, id)}`;
   const [fileCount, bytes] = [heldSize.count + syncedSize.count, heldSize.bytes + syncedSize.bytes];

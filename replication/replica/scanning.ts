@@ -32,7 +32,7 @@ import {
   scannedAtKey,
 } from './history/dating.ts';
 import { maintainArchive, recoverRecentLateWrites } from './history/retention.ts';
-import { endConfirmedDeletion, holdDeletions, releaseDeletions } from './massDeletion.ts';
+import { endConfirmedDeletion, holdDeletions, isUndoIncomplete, releaseDeletions } from './massDeletion.ts';
 import { paginate } from './pagination.ts';
 import { recordSelectionExits } from './selectionExits.ts';
 import { peerTransferBytesMin } from './transfer/peerTransfer.ts';
@@ -156,8 +156,6 @@ class Scan {
   readonly #busyRepositories = new Set<string>();
   #changeCount = 0;
   #createdCount = 0;
-  /** The number of known files, without directories. `#countVanished` sets it. */
-  #knownFileCount = 0;
   /** A confirmation that arrives during a scan is left to the next one, which sees the files that were hidden. */
   readonly #confirmation: DeletionGuard['confirmation'];
   /**
@@ -388,20 +386,20 @@ class Scan {
   async #areDeletionsHeld(isFullScan: boolean): Promise<boolean> {
     const { deletionBatch, deletionGuard, replica } = this.#context;
     const paths = this.#missingPaths;
-    const vanishedCount = await deletionGuard.evaluate({
+    const scanResult = {
       fileCount: replica.records.countOnDisk() - this.#createdCount,
       missingCount: paths.size,
       nowMs: deletionBatch?.seriesStartMs ?? this.#world.clock.elapsed(),
       countVanished: () => this.#countVanished(),
-    });
+    };
+    const vanishedCount = isUndoIncomplete(replica, paths) ? paths.size : await deletionGuard.evaluate(scanResult);
     if (vanishedCount === 0) {
       if (isFullScan) await releaseDeletions(this.#context);
       return false;
     }
     const [firstPath = ''] = deletionBatch?.dates.size ? deletionBatch.dates.keys() : paths;
     const { sinceMs } = this.#dateChange(firstPath);
-    const hold = { paths, sinceMs, vanishedCount, knownFileCount: this.#knownFileCount };
-    await holdDeletions(this.#context, hold, this.#yielder);
+    await holdDeletions(this.#context, { paths, sinceMs, vanishedCount }, this.#yielder);
     return true;
   }
 
@@ -412,11 +410,9 @@ class Scan {
     const { records } = this.#context.replica;
     const missingHashes: string[] = [];
     const remainingHashes = new Set<string>();
-    this.#knownFileCount = 0;
     for (const page of paginate((after, limit) => records.diskRecordsBelow('', after, limit)))
-      for (const { hash, kind, path } of page) {
+      for (const { hash, path } of page) {
         await this.#yielder.yieldIfDue();
-        if (kind !== 'folder') this.#knownFileCount++;
         if (!this.#missingPaths.has(path)) remainingHashes.add(hash);
         else if (!this.#isPackedGitObject(path)) missingHashes.push(hash);
       }

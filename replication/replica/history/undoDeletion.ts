@@ -2,7 +2,7 @@
 import type { FileMetadata } from '../../messages/change.ts';
 import { isWithin } from '../../messages/paths.ts';
 import { limitReaders } from '../../messages/readers.ts';
-import { findLastVersion, readDeletedPaths } from '../massDeletion.ts';
+import { beginUndo, findLastVersion, readDeletedPaths } from '../massDeletion.ts';
 import { Yielder } from '../yielder.ts';
 import type { OperationContext, RestoreContext } from './restoreContext.ts';
 import { type RestoreResult, restoreView } from './restoring.ts';
@@ -41,8 +41,11 @@ export const undoDeletion = async (
   context: RestoreContext,
   request: UndoRequest,
   operation: OperationContext,
-): Promise<RestoreResult> =>
-  restoreView(context, { path: request.path, deleted: true }, await buildView(context, request, operation), operation);
+): Promise<RestoreResult> => {
+  const view = await buildView(context, request, operation);
+  await beginUndo(context.replica);
+  return restoreView(context, { path: request.path, deleted: true }, view, operation);
+};
 
 /** @throws ReplicationError `PREVIEW_OUTDATED` */
 export const previewUndo = async (

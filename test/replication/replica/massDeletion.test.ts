@@ -83,6 +83,23 @@ test('an undo does not bring back a deletion that was confirmed just before', as
   expect(foldersThere()).toEqual(['letters', 'notes']);
 });
 
+test('the rest of an incomplete undo stays held and can be undone, however small it is', async () => {
+  const { eu, here, there, site, remove, exchangeAll } = await syncedPair({ early: 3, photos: 120, letters: 2 });
+  const before = treeOf(here);
+  const undo = (path: string) => undoDeletion(site, { id: findMassDeletion(site.replica)?.id ?? '', path }, operation);
+  remove('early');
+  await exchange(eu);
+  for (const folder of ['photos', 'letters']) remove(folder);
+  await exchange(eu);
+  await undo('photos');
+  await exchangeAll();
+  expect(treeOf(there)).toHaveProperty(['letters/0']);
+  expect(findMassDeletion(site.replica)).toMatchObject({ fileCount: 5, syncedCount: 3 });
+  await undo('');
+  await exchangeAll();
+  expect([treeOf(there), findMassDeletion(site.replica)]).toEqual([before, undefined]);
+});
+
 test('a group of versions is restored whole, although a listing cuts it short', async () => {
   const { eu, here, site, remove } = await syncedPair({ photos: resultsMax + 20 });
   const before = treeOf(here);
