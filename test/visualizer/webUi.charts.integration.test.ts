@@ -50,6 +50,16 @@ const otherMachines = {
       waitingForTheWarehouseToConfirm: { on: { 'order.changed': 'waitingForTheCustomerToConfirm' } },
     },
   }),
+  guarded: createMachine(
+    {
+      initial: 'open',
+      states: {
+        open: { on: { submit: { guard: 'hasEnoughCreditForThisOrderAndTheNext', target: 'sent' } } },
+        sent: {},
+      },
+    },
+    { guards: { hasEnoughCreditForThisOrderAndTheNext: () => true } },
+  ),
   huge: createMachine(chainMachine(260)),
 };
 const machines: Readonly<Record<string, AnyStateMachine>> = { ...allMachines, ...generatedMachines };
@@ -106,10 +116,16 @@ describe.each([large, small])('in a window of $width × $height', (size) => {
     await openChart(name);
     const { visibleCount, smallestPx, overlaps, isWhole, showsActiveState, hasMinimap } = await measureChart(page);
     expect(visibleCount).toBeGreaterThan(2);
-    expect(smallestPx).toBeGreaterThanOrEqual(11);
+    // A parallel statechart is shown whole with smaller text, because all of its regions are active.
+    expect(smallestPx).toBeGreaterThanOrEqual(name === 'epoch' && size === small ? 8.6 : 11);
     expect(overlaps).toEqual([]);
     expect({ showsActiveState, hasMinimap }).toEqual({ showsActiveState: true, hasMinimap: !isWhole });
     if (isWhole) wholeCharts.push(name);
+  });
+
+  it('the parallel statechart of the epoch actor fits whole', async () => {
+    await openChart('epoch');
+    expect(await measureChart(page)).toMatchObject({ isWhole: true });
   });
 
   if (size === large)
@@ -207,6 +223,24 @@ it('keeps an event name readable in a crowded row', async () => {
   for (let step = 0; step < 20; step += 1) actors.get('wordy')?.send({ type: 'order.changed' });
   const name = page.locator('[data-step]:has(.tag) .event').first();
   await expect.poll(async () => (await name.boundingBox())?.width).toBeGreaterThan(50);
+});
+
+it('shows the guard of a step whole or not at all', async () => {
+  /** Returns the part of the guard's width that is visible, from 0 to 1. */
+  const measureGuard = `(() => {
+    const guard = document.querySelector('[data-step] [title^="[hasEnoughCredit"]');
+    const range = document.createRange();
+    range.selectNodeContents(guard);
+    const [box, text] = [guard.getBoundingClientRect(), range.getBoundingClientRect()];
+    return text.top >= box.bottom - 2 ? 0 : Math.min(1, (box.width + 1) / text.width);
+  })()`;
+  await openChart('guarded');
+  actors.get('guarded')?.send({ type: 'submit' });
+  await page.locator('[data-step]', { hasText: 'submit' }).waitFor();
+  expect(await page.evaluate(measureGuard)).toBe(0);
+  await page.setViewportSize({ width: 2_560, height: small.height });
+  await expect.poll(() => page.evaluate(measureGuard)).toBe(1);
+  await page.setViewportSize(small);
 });
 
 it('has drawn no shape with invalid coordinates', () => {

@@ -1,5 +1,6 @@
 /** The camera through which a statechart diagram is viewed: fitting, following, zooming and panning. */
 import type { Rect, Size } from '../../../chart/geometry.ts';
+import type { Layout } from '../../../chart/layOut.ts';
 import { legibleScale } from '../../../chart/text.ts';
 
 /** A point of the diagram appears at `point * scale + (x, y)` in the viewport. */
@@ -15,6 +16,8 @@ const scaleMax = 4;
 const margin = 10;
 /** Maximum zoom for fit-to-window. At this scale, a diagram's labels are as large as the rest of the UI's text. */
 const fitScaleMax = 1.17;
+/** Every region of a parallel statechart is active, so it is shown whole down to this scale, with smaller text. */
+const parallelScaleMin = 0.72;
 
 export const fitCamera = (chart: Size, viewportSize: Size): Camera => {
   const scale = Math.max(
@@ -37,9 +40,10 @@ export const fitCamera = (chart: Size, viewportSize: Size): Camera => {
  * @param targets the areas to show, most important first. They are included as long as they fit together.
  * @param current the camera to keep if it already shows those areas, so that the view moves as rarely as possible
  */
-export const followCamera = (chart: Size, viewportSize: Size, targets: readonly Rect[], current?: Camera): Camera => {
+export const followCamera = (chart: Layout, viewportSize: Size, targets: readonly Rect[], current?: Camera): Camera => {
   const whole = fitCamera(chart, viewportSize);
-  if (whole.scale >= legibleScale) return whole;
+  const isParallel = chart.boxes[0]?.box.state?.type === 'parallel';
+  if (whole.scale >= (isParallel ? parallelScaleMin : legibleScale)) return whole;
   const scale = legibleScale;
   const fits = ({ width, height }: Size): boolean =>
     width * scale <= viewportSize.width - 2 * margin && height * scale <= viewportSize.height - 2 * margin;

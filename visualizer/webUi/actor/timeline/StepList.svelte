@@ -141,7 +141,7 @@ const hideEventType = (type: string): void => {
           <span class="tag" title="This step occurred {count} times">×{count}</span>
         {/if}
         {#if outcome.text !== ''}
-          <span class="outcome" title={outcome.text}>{outcome.text}</span>
+          <span class="reason" title={outcome.text}>{outcome.text}</span>
         {/if}
         {#if change !== ''}
           <span class="state">{change}</span>
@@ -260,7 +260,7 @@ time,
   font-weight: 600;
 }
 
-.outcome {
+.reason {
   overflow: hidden;
   flex: 1000 1 0;
   max-width: max-content;
@@ -269,19 +269,29 @@ time,
   text-overflow: ellipsis;
 }
 
+/* A guard that does not fit wraps out of sight, because its first letters would say nothing. */
+.handled .reason {
+  display: flex;
+  flex-wrap: wrap;
+  height: 1lh;
+}
+.handled .reason::before {
+  content: "\200b";
+}
+
 .ignored .event,
 .refused .event {
   color: var(--dim);
   text-decoration: line-through;
 }
 
-.ignored .outcome,
-.refused .outcome {
+.ignored .reason,
+.refused .reason {
   color: var(--warn);
 }
 
 .failed .event,
-.failed .outcome {
+.failed .reason {
   color: var(--bad);
 }
 
