@@ -63,6 +63,7 @@ it("a viewer's address stays read-only when it is edited, and says how to get co
   const edited = address.replace('#viewer', '#operator');
   const page = await openOrder(edited);
   await page.getByRole('button', { name: 'Send event' }).click();
+  await page.getByLabel('Event', { exact: true }).selectOption('pay');
   expect(await page.locator('form .note').innerText()).toMatch(/read-only.*isochron viz with --operator/);
   expect(await page.getByRole('button', { name: 'Send', exact: true }).isDisabled()).toBe(true);
   await page.getByRole('button', { name: 'viewer' }).click();

@@ -37,12 +37,26 @@ describe('the Send form', () => {
     operable: ['read'],
     durable: { version: 1 },
   });
+  const order = defineActor({
+    name: 'order',
+    machine: createMachine({
+      initial: 'new',
+      states: {
+        new: { on: { place: 'placed' } },
+        placed: { on: { pay: 'paid' } },
+        paid: { on: { refund: 'refunded' } },
+        refunded: {},
+      },
+    }),
+    operable: ['pay', 'refund'],
+    durable: { version: 1 },
+  });
   const start = (servers: string) =>
     createSystem({
       name: 'grid',
       namespace: '',
       nats: { servers },
-      children: [keyed(meter, { historyMs: 86_400_000 })],
+      children: [keyed(meter, { historyMs: 86_400_000 }), keyed(order, { historyMs: 86_400_000 })],
     });
   let server: PlainServer;
   let system: Awaited<ReturnType<typeof start>>;
@@ -60,10 +74,65 @@ describe('the Send form', () => {
     await system.actor(meter, key).send({ type: 'read', ...payload });
     const page = await visit(browser, `${address}&view=actors&actor=grid/meter/${key}`);
     await button(page, 'Send event').click();
+    await eventList(page).selectOption('read');
     return page;
   };
+  const eventList = (page: Page) => page.getByLabel('Event', { exact: true });
   const sendButton = (page: Page) => page.locator('form').getByRole('button', { name: 'Send' });
   const storedEvents = async (key: string) => (await system.actor(meter, key).snapshot()).context.events;
+
+  const openOrder = async (key: string): Promise<Page> => {
+    await system.actor(order, key).send({ type: 'place' });
+    const page = await visit(browser, `${address}&view=actors&actor=grid/order/${key}`);
+    await button(page, 'Send event').click();
+    return page;
+  };
+  const storedState = async (key: string) => (await system.actor(order, key).snapshot()).value;
+
+  it('selects no event by itself, so a second click cannot send another one', async () => {
+    const page = await openOrder('twice');
+    expect.soft(await eventList(page).inputValue()).toBe('');
+    expect.soft(await sendButton(page).isDisabled()).toBe(true);
+    await eventList(page).selectOption('pay');
+    await sendButton(page).click();
+    await page.getByText('pay was sent').waitFor();
+    await page.locator('[data-state="paid"][data-active]').waitFor();
+    await sendButton(page).click();
+    await page.getByText(/refund was sent|does not handle it in the state 'paid'/).waitFor();
+    expect(await storedState('twice')).toBe('paid');
+    await page.close();
+  });
+
+  it('sends nothing at a breakpoint or on an earlier step, and keeps the draft', async () => {
+    const page = await openOrder('past');
+    await eventList(page).selectOption('refund');
+    await page.getByLabel('Pause on').fill('paid');
+    await page.getByText('Waiting for paid').waitFor();
+    await system.actor(order, 'past').send({ type: 'pay' });
+    await button(page, 'Go live').waitFor();
+    expect.soft(await sendButton(page).isDisabled()).toBe(true);
+    await button(page, 'Previous step').click();
+    await page.locator('[data-state="placed"][data-active]').waitFor();
+    expect(await sendButton(page).isDisabled()).toBe(true);
+    await page.getByText('Go live to send commands').waitFor();
+    await expectAccessible(page, 'paused form');
+    expect(await storedState('past')).toBe('paid');
+    await button(page, 'Go live').click();
+    await sendButton(page).click();
+    await page.getByText('refund was sent').waitFor();
+    expect(await storedState('past')).toBe('refunded');
+    await page.close();
+  });
+
+  it('removes the result when the payload is edited', async () => {
+    const page = await openForm('draft', { kWh: 1 });
+    await sendButton(page).click();
+    await page.getByText('read was sent').waitFor();
+    await page.getByLabel('Payload').fill('{"kWh": 2}');
+    expect(await page.getByText('read was sent').count()).toBe(0);
+    expect(await storedEvents('draft')).toEqual([{ kWh: 1 }, { kWh: 1 }]);
+    await page.close();
+  });
 
   it('asks for a redacted value instead of sending it back', async () => {
     const page = await openForm('secret', { password: 'hunter2', limit: 1 });
@@ -116,6 +185,7 @@ describe('the Send form', () => {
     });
     await page.goto(`${address}&view=actors&actor=grid/meter/lost`);
     await button(page, 'Send event').click();
+    await eventList(page).selectOption('read');
     await page.getByLabel('Payload').fill('{"kWh": 10}');
     await sendButton(page).click();
     expect(await sendButton(page).isDisabled()).toBe(true);
@@ -153,6 +223,48 @@ it('opens the form for a quick event that needs a payload, and sends the others 
   await page.getByText("The actor uses this event's payload").waitFor();
   await quickEvent('close').click();
   await page.locator('[data-state="empty"][data-active]').waitFor();
+  await page.close();
+});
+
+it("asks for a task's result if the machine reads it, and says how to load an edited file", async () => {
+  const file = join(cli.root, 'loan.mjs');
+  writeFileSync(
+    file,
+    `import { assign, createMachine } from '${import.meta.resolve('xstate')}';
+    export const machine = createMachine({
+      initial: 'fetching',
+      states: {
+        fetching: { invoke: { id: 'fetch', src: 'fetch', onDone: 'saving' } },
+        saving: { invoke: { id: 'save', src: 'save', onError: 'scoring' } },
+        scoring: {
+          invoke: {
+            id: 'score',
+            src: 'score',
+            onDone: [{ guard: ({ event }) => event.output.score > 5, target: 'approved' }, 'rejected'],
+            onError: { target: 'rejected', actions: assign({ reason: ({ event }) => event.error.message }) },
+          },
+        },
+        approved: {},
+        rejected: {},
+      },
+    });`,
+  );
+  const page = await visit(browser, await serve(file));
+  const quickEvent = (name: string) => page.getByLabel('Available events').getByRole('button', { name });
+  const rejected = page.locator('[data-state="rejected"][data-active]');
+  await quickEvent('fetch done').click();
+  await quickEvent('save failed').click();
+  await quickEvent('score done').click();
+  await page.getByLabel('Payload').or(rejected).waitFor();
+  expect(await rejected.count()).toBe(0);
+  await quickEvent('score failed').click();
+  await expect.poll(() => page.getByLabel('Payload').inputValue()).toContain('error');
+  await quickEvent('score done').click();
+  await expect.poll(() => page.getByLabel('Payload').inputValue()).toContain('output');
+  await page.getByLabel('Payload').fill('{"output": {"score": 9}}');
+  await button(page, 'Send').click();
+  await page.locator('[data-state="approved"][data-active]').waitFor();
+  await page.getByText('Restart isochron viz to load your edits').waitFor();
   await page.close();
 });
 

@@ -18,7 +18,7 @@ import Search from './Search.svelte';
 import { searchScope } from './searchScope.svelte.ts';
 import ClusterSequence from './sequence/ClusterSequence.svelte';
 import { Session } from './session.svelte.ts';
-import { durationSummary } from './text.ts';
+import { durationSummary, keyText } from './text.ts';
 import { ThemeChoice } from './theme.svelte.ts';
 import { buildActorRows } from './tree/rows.ts';
 import TreeView from './tree/TreeView.svelte';
@@ -80,7 +80,7 @@ $effect(() => {
 });
 $effect(() => {
   const subject = session.serverInfo?.cluster ?? folders?.all.map(({ name }) => name).join(', ');
-  document.title = [router.actor, subject, 'Isochron'].filter(Boolean).join(' · ');
+  document.title = [keyText(router.actor ?? ''), subject, 'Isochron'].filter(Boolean).join(' · ');
 });
 
 $effect(() => {

@@ -70,6 +70,12 @@ export const escapeControlChars = (text: string, allowed = ''): string =>
     allowed.includes(character) ? character : `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`,
   );
 
+/** The key of a job in a lane is `~<lane>~<id>~<check digits>`. It can be the last part of an actor's id. */
+const laneKeyPattern = /(?<=^|\/)~([^~]+)~(.+)~\d\d$/s;
+
+/** Formats a key, or an id that ends with one. A job in a lane is shown as `j4 in globex`. */
+export const keyText = (key: string): string => key.replace(laneKeyPattern, '$2 in $1');
+
 // ── Values ───────────────────────────────────────────────────────────────────
 
 export const valueText = (value: unknown, lengthMax = 80): string => {

@@ -11,7 +11,7 @@ import type { Router } from '../router.svelte.ts';
 import StateName from '../StateName.svelte';
 import { type Finder, searchScope } from '../searchScope.svelte.ts';
 import type { ActorDataSource, ActorLiveness } from '../source.ts';
-import { valueText } from '../text.ts';
+import { keyText, valueText } from '../text.ts';
 import type { ActorRow } from '../tree/rows.ts';
 import ChartView from './diagram/ChartView.svelte';
 import { Folding } from './diagram/folding.svelte.ts';
@@ -21,13 +21,14 @@ import { findFields, findStates } from './findInActor.ts';
 import ContextPane from './panes/ContextPane.svelte';
 import Details from './panes/Details.svelte';
 import { listEventChoices } from './panes/eventDraft.ts';
+import LiveControls from './panes/LiveControls.svelte';
 import LogList from './panes/LogList.svelte';
 import PendingPane from './panes/PendingPane.svelte';
 import SendForm from './panes/SendForm.svelte';
 import QuickEvents from './QuickEvents.svelte';
 import RunStrip from './RunStrip.svelte';
 import SaveMenu from './SaveMenu.svelte';
-import { type Deadlines, followDeadlines } from './storedDeadlines.ts';
+import { followStoredWork, type StoredWork } from './storedWork.ts';
 import { parseBreakpoint } from './timeline/breakpoint.ts';
 import type { Step } from './timeline/history.ts';
 import { errorSummary, lastStateChangeAt, transitionsBetweenSteps } from './timeline/readSteps.ts';
@@ -118,7 +119,7 @@ $effect(() => {
 
 // ── The machine ─────────────────────────────────────────────────────────────
 
-const title = $derived(liveActor?.title ?? rows.find((row) => row.id === id)?.title ?? id);
+const title = $derived(keyText(liveActor?.title ?? rows.find((row) => row.id === id)?.title ?? id));
 const actorInfo = $derived<TracedActor | undefined>((recorder.isTrace ? tracedActor : undefined) ?? liveActor);
 const chart = $derived.by((): Statechart | undefined => {
   if (actorInfo?.definition == null) return undefined;
@@ -205,12 +206,13 @@ const isJob = $derived(liveActor?.isJob === true);
 $effect(() => {
   if (isJob) pane = 'pending';
 });
-let deadlines = $state.raw<Deadlines>();
+let storedWork = $state.raw<StoredWork>();
 $effect(() =>
-  hasPendingPane && recorder.isLive ? followDeadlines(source, id, (next) => (deadlines = next)) : undefined,
+  hasPendingPane && recorder.isLive ? followStoredWork(source, id, (next) => (storedWork = next)) : undefined,
 );
+const headerState = $derived((snapshot?.status === 'active' && storedWork?.jobState) || value);
 const timers = $derived(
-  chart === undefined ? [] : runningTimers(chart, recorder.steps, recorder.index, displayTimeMs, deadlines),
+  chart === undefined ? [] : runningTimers(chart, recorder.steps, recorder.index, displayTimeMs, storedWork?.deadlines),
 );
 $effect(() => {
   if (!recorder.isLive || !isRunning || timers.length === 0) return;
@@ -304,7 +306,7 @@ const finishQuickEvent = (message: string): void => {
     <header>
       <h1 class="clip" {title}>{title}</h1>
       {#if snapshot !== undefined}
-        <strong class="state clip" title={stateText(value)}><StateName {value} /></strong>
+        <strong class="state clip" title={stateText(headerState)}><StateName value={headerState} /></strong>
         {#if snapshot.status === 'error' && isRunning}
           <span class="bad clip" title={errorSummary(snapshot.error)}>{errorSummary(snapshot.error)}</span>
         {:else if snapshot.status !== 'active' && snapshot.status !== value && !isJob}
@@ -317,6 +319,8 @@ const finishQuickEvent = (message: string): void => {
       <span class="space">
         {#if treeHref !== undefined}
           <a href={treeHref}>Supervision tree</a>
+        {:else if liveActor?.isSimulated}
+          <span class="dim">Restart <code>isochron viz</code> to load your edits.</span>
         {/if}
       </span>
       {@render tabs('View', views, view, (next) => (view = next))}
@@ -452,21 +456,24 @@ const finishQuickEvent = (message: string): void => {
         {#if pane === 'send' && recorder.isTrace}
           <p class="dim">You are viewing a saved trace. Close the trace to send events.</p>
         {:else if pane === 'send' && liveActor !== undefined}
-          <SendForm
-            {source}
-            actorInfo={liveActor}
-            {chart}
-            {value}
-            steps={recorder.steps}
-            type={eventType}
-            ontype={(type) => (eventType = type)}
-            onpreview={(paths) => (previewedPaths = paths)}
-            onsent={() => (selection = undefined)}
-          />
+          <LiveControls isLive={recorder.isLive}>
+            <SendForm
+              {source}
+              actorInfo={liveActor}
+              {chart}
+              {value}
+              isLive={recorder.isLive}
+              steps={recorder.steps}
+              type={eventType}
+              ontype={(type) => (eventType = type)}
+              onpreview={(paths) => (previewedPaths = paths)}
+              onsent={() => (selection = undefined)}
+            />
+          </LiveControls>
         {:else if pane === 'details' && chart !== undefined}
           <Details {chart} {selection} {timers} onselect={selectInChart} onopenform={prepareEvent} />
         {:else if pane === 'pending' && hasPendingPane}
-          <PendingPane {source} {id} />
+          <LiveControls isLive={recorder.isLive}><PendingPane {source} {id} /></LiveControls>
         {:else if pane === 'log' && source.logs !== undefined}
           <LogList {source} {id} atMs={selectedStep?.atMs} onselect={(atMs) => selectStep({ atMs })} />
         {:else if snapshot !== undefined}

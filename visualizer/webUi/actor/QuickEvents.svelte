@@ -4,7 +4,6 @@ import { eventText } from '../../chart/wording.ts';
 import { Command } from '../commands/command.svelte.ts';
 import { sendEvent } from '../commands/sendEvent.ts';
 import type { ActorDataSource } from '../source.ts';
-import { buildQuickEvent } from './panes/eventDraft.ts';
 import type { Step } from './timeline/history.ts';
 
 interface Props {
@@ -22,13 +21,13 @@ const { types, steps, source, id, onopenform, ondone }: Props = $props();
 const command = new Command();
 
 const sendOrOpenForm = async (type: string): Promise<void> => {
-  const event = buildQuickEvent(type);
+  const event = { type };
   const actorId = id;
   const hadPayload = steps.some((step) => step.event?.type === type && Object.keys(step.event).length > 1);
   const outcome = await command.run(async (requestId) => {
     // A machine often throws if the payload is missing. The form then shows that error.
     const preview = await source.preview(actorId, event).catch(() => ({ needsPayload: true }));
-    if (preview?.needsPayload || (hadPayload && Object.keys(event).length === 1)) return void onopenform(type);
+    if (preview?.needsPayload || hadPayload) return void onopenform(type);
     return sendEvent(source, actorId, event, requestId);
   });
   if (outcome !== undefined) ondone(outcome.kind === 'succeeded' ? '' : outcome.text);

@@ -14,6 +14,7 @@ const rewordings: readonly (readonly [RegExp, string])[] = [
   [/\bmembers\.\d+\.mac: (?=\w+ occurs)/g, 'The MAC address '],
   [/\badmin_proof\.valid_to: has passed/g, 'The admin bundle has expired'],
   [/\bmembers\.\d+[\w.]*: |^members: | \(--[a-z-]+\)/g, ''],
+  [/\bthe key '~([^~]+)~(.+?)~\d\d'/g, 'the job $2 in $1'],
   // Other advice about an option is of no use here, unless it names the command to run.
   [/[;:.] (?:(?!isochron |[;:.] )[^'"])* --[a-z][^;]*$/, ''],
 ];

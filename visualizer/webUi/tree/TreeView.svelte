@@ -11,7 +11,7 @@ import { actorWarnings, type Warning } from '../overview/warnings.ts';
 import { poll } from '../poll.ts';
 import type { Router } from '../router.svelte.ts';
 import StackTrace from '../StackTrace.svelte';
-import { countText, timeOfDay } from '../text.ts';
+import { countText, keyText, timeOfDay } from '../text.ts';
 import ActorTable from './ActorTable.svelte';
 import ControlDialog from './ControlDialog.svelte';
 import type { ActorRow } from './rows.ts';
@@ -132,7 +132,7 @@ $effect(() => (isOpen ? poll(refreshMs, loadDeadLetters) : undefined));
             {#each letters as { atMs, event, key, reason, stack, to }, index (index)}
               <tr>
                 <td>{timeOfDay(atMs)}</td>
-                <td>{key === undefined ? to : `${to} (key ${key})`}</td>
+                <td>{key === undefined ? to : `${to} (key ${keyText(key)})`}</td>
                 <td>{reason}</td>
                 <td>
                   <code>{JSON.stringify(event) ?? ''}</code>

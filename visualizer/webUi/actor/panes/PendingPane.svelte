@@ -8,7 +8,7 @@ import OutcomeText from '../../commands/OutcomeText.svelte';
 import { sendEvent } from '../../commands/sendEvent.ts';
 import { poll } from '../../poll.ts';
 import type { ActorDataSource } from '../../source.ts';
-import { countText, dateTimeText, relativeTimeText } from '../../text.ts';
+import { countText, dateTimeText, keyText, relativeTimeText } from '../../text.ts';
 
 interface Props {
   readonly source: ActorDataSource;
@@ -37,14 +37,15 @@ $effect(() => {
 const timeText = (atMs: number): string => `${relativeTimeText(atMs)}, at ${dateTimeText(atMs)}`;
 
 // Both functions keep the actor's id, because the page can change while the dialog is open.
-const cancel = ({ name }: WorkItem, actorId: string): Promise<unknown> =>
-  command.run((requestId) => sendEvent(source, actorId, { type: 'cancel' }, requestId), {
-    confirm: {
-      question: `Cancel the job ${name}?`,
-      loss: 'Its unfinished work is lost, and it is not retried.',
-      action: 'Cancel job',
-    },
-  });
+const cancel = ({ name }: WorkItem, actorId: string): Promise<unknown> => {
+  const loss = 'Its unfinished work is lost, and it is not retried.';
+  const confirm = { question: `Cancel the job ${keyText(name)}?`, loss, action: 'Cancel job' };
+  const send = async (requestId: string) => {
+    const outcome = await sendEvent(source, actorId, { type: 'cancel' }, requestId);
+    return outcome.kind === 'succeeded' ? `Cancelled the job ${keyText(name)}.` : outcome;
+  };
+  return command.run(send, { confirm });
+};
 const interrupt = ({ name, id: path = name }: WorkItem, actorId: string): Promise<unknown> =>
   command.run(async () => `Interrupted ${name}: ${interruptionText(await source.interrupt?.(actorId, path))}.`, {
     confirm: {
@@ -71,7 +72,7 @@ const interrupt = ({ name, id: path = name }: WorkItem, actorId: string): Promis
         </button>
       {/if}
       <span class="dim">{kind}</span>
-      <strong>{kind === 'timer' ? eventText({ type: item.name }) : item.name}</strong>
+      <strong>{kind === 'timer' ? eventText({ type: item.name }) : keyText(item.name)}</strong>
       <span class:bad={item.state === 'failed'} class:warn={item.state === 'retrying'}>{item.state}</span>
       {#each workDetails(item, timeText) as detail}
         <div>{detail}</div>

@@ -26,14 +26,17 @@ interface Props {
   readonly chart: Statechart | undefined;
   /** The current state value. */
   readonly value: unknown;
+  /** A preview describes the live actor, so none is shown beside an earlier step. */
+  readonly isLive: boolean;
   readonly steps: readonly Step[];
+  /** The selected event type, which is empty until the user has selected one. */
   readonly type: string;
   readonly ontype: (type: string) => void;
   /** Called with the paths of the states that the event would lead to. */
   readonly onpreview: (paths: readonly string[]) => void;
   readonly onsent: () => void;
 }
-const { source, actorInfo, chart, value, steps, type, ontype, onpreview, onsent }: Props = $props();
+const { source, actorInfo, chart, value, isLive, steps, type, ontype, onpreview, onsent }: Props = $props();
 
 /** The debounce time for preview requests while the user is typing. */
 const debounceMs = 250;
@@ -59,13 +62,12 @@ let payloadText = $derived(example.text);
 const draft = $derived(parseEventDraft(type, payloadText, example.text, example.types));
 const possibleOutcomes = $derived(describePossibleOutcomes(type, transitions));
 const previewRequest = new Preview<EventDraft, EventPreview | undefined>(() => draft);
-const preview = $derived(previewRequest.state.shown?.result);
+const preview = $derived(isLive ? previewRequest.state.shown?.result : undefined);
 
 $effect(() => {
-  // If the new state ignores the event just sent, the form selects an event that it accepts.
-  const isNowIgnored =
-    command.outcome?.kind === 'succeeded' && !choices.some((choice) => choice.type === type && choice.isHandled);
-  if ((type === '' || isNowIgnored) && choices[0] !== undefined) ontype(choices[0].type);
+  // An outcome belongs to the draft that was sent.
+  void [type, payloadText, input];
+  command.outcome = undefined;
 });
 
 let timer: ReturnType<typeof setTimeout> | undefined;
@@ -103,10 +105,6 @@ const submit = async (submitEvent: SubmitEvent, sent: EventDraft): Promise<void>
 let input = $state('{}');
 const inputDraft = $derived(parseEventDraft('xstate.init', `{"input": ${input}}`));
 
-const selectEventType = (next: string): void => {
-  command.outcome = undefined;
-  ontype(next);
-};
 const optionLabel = ({ type: name, isHandled }: EventChoice): string =>
   isHandled ? name : `${name} (ignored in this state)`;
 </script>
@@ -117,7 +115,8 @@ const optionLabel = ({ type: name, isHandled }: EventChoice): string =>
 {:else}
   <form onsubmit={(event) => submit(event, draft)}>
     <label for="event-type">Event</label>
-    <select id="event-type" value={type} onchange={({ currentTarget }) => selectEventType(currentTarget.value)}>
+    <select id="event-type" value={type} onchange={({ currentTarget }) => ontype(currentTarget.value)}>
+      <option value="" disabled>Select an event</option>
       {#each groups.filter((group) => group.choices.length > 0) as group (group.title)}
         <optgroup label={group.title}>
           {#each group.choices as choice (choice.type)}
@@ -125,7 +124,7 @@ const optionLabel = ({ type: name, isHandled }: EventChoice): string =>
           {/each}
         </optgroup>
       {/each}
-      {#if !choices.some((choice) => choice.type === type)}
+      {#if type !== '' && !choices.some((choice) => choice.type === type)}
         <option value={type}>{type} (ignored in this state)</option>
       {/if}
     </select>
@@ -134,6 +133,7 @@ const optionLabel = ({ type: name, isHandled }: EventChoice): string =>
       id="event-fields"
       rows={Math.min(12, Math.max(3, payloadText.split('\n').length))}
       spellcheck="false"
+      disabled={type === ''}
       aria-invalid={'errorMessage' in draft}
       aria-describedby="event-outcome"
       bind:value={payloadText}
@@ -157,13 +157,13 @@ const optionLabel = ({ type: name, isHandled }: EventChoice): string =>
         </p>
       {:else if possibleOutcomes.length > 0}
         <p>According to the statechart, this event {possibleOutcomes.join(', or ')}.</p>
-      {:else}
+      {:else if type !== ''}
         <p>According to the statechart, the current state ignores this event.</p>
       {/if}
     </div>
     {#if !source.mayControl}
       <p class="note">{readOnlyAdvice}</p>
-    {:else if !isSendable}
+    {:else if type !== '' && !isSendable}
       <p class="note">This event is internal: only other actors can send it.</p>
     {/if}
     <div class="end">

@@ -58,24 +58,17 @@ export const parseEventDraft = (type: string, fields: string, example = '{}', ty
   return { errorMessage: `Change or remove ${unchanged}. The recorded value has a type that JSON cannot represent.` };
 };
 
-/** Default payloads for the results of invoked actors, which the user supplies in a simulation. */
-const defaultResultPayloads: Readonly<Record<string, object>> = {
+/** The form's templates for the results of invoked actors, which the user supplies in a simulation. */
+const resultTemplates: Readonly<Record<string, object>> = {
   'xstate.done.actor.': { output: {} },
   'xstate.error.actor.': { error: { message: 'failed' } },
 };
-const invokeResultPrefixOf = (type: string): string | undefined =>
-  Object.keys(defaultResultPayloads).find((prefix) => type.startsWith(prefix));
-
-/** Builds the event that a quick-send button sends. */
-export const buildQuickEvent = (type: string): ActorEvent => ({
-  type,
-  ...defaultResultPayloads[invokeResultPrefixOf(type) ?? ''],
-});
 
 /** Returns the most recent payload of this event type, as a starting point for the form. */
 export const examplePayloadOf = (type: string, steps: readonly Step[]) => {
   const lastStep = steps.findLast(({ event }) => event?.type === type);
-  const { type: _, ...fields } = lastStep?.event ?? buildQuickEvent(type);
+  const template = Object.entries(resultTemplates).find(([prefix]) => type.startsWith(prefix))?.[1];
+  const { type: _, ...fields } = lastStep?.event ?? { type, ...template };
   return { text: JSON.stringify(fields, null, 2), types: lastStep?.snapshot.types };
 };
 

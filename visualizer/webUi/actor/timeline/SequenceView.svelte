@@ -6,7 +6,7 @@ import { textRun, widthOf } from '../../../chart/text.ts';
 import { enteredStatesText, shortEnteredText } from '../../../chart/wording.ts';
 import Search from '../../Search.svelte';
 import type { ActorDataSource } from '../../source.ts';
-import { eventFieldsText, preciseTimeText } from '../../text.ts';
+import { eventFieldsText, keyText, preciseTimeText } from '../../text.ts';
 import type { ActorRow } from '../../tree/rows.ts';
 import Rows from '../Rows.svelte';
 import type { Step } from './history.ts';
@@ -37,7 +37,7 @@ const { name, chart, steps, selected, onselect, collapsesRepeats, payloadOf, sou
 /** Actors on the same node are labelled without the node name. */
 const labelOf = (participant: string): string => {
   const node = name.slice(0, name.indexOf('/') + 1);
-  return participant.startsWith(node) ? participant.slice(node.length) : participant;
+  return keyText(participant.startsWith(node) ? participant.slice(node.length) : participant);
 };
 
 /** The space for timestamps and for state labels that overhang the first column, in pixels. */
