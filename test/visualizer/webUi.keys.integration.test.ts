@@ -3,7 +3,7 @@
 import { join } from 'node:path';
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
-import { createMachine, fromPromise } from 'xstate';
+import { assign, createMachine, fromPromise } from 'xstate';
 import { createSystem, defineActor, defineJob, jobs, keyed } from '../../index.ts';
 import { createSharedCli } from '../support/cli.ts';
 import { type PlainServer, startJetStream } from '../support/servers/jetStreamServer.ts';
@@ -31,6 +31,15 @@ const options = { machine, durable: { version: 1 }, restore: { idempotent: [] },
 const order = defineActor({ name: 'order', ...options });
 const invoice = defineActor({ name: 'invoice', ...options });
 const refund = defineActor({ name: 'refund', ...options });
+const parcel = defineActor({ name: 'parcel', ...options });
+const cart = defineActor({
+  name: 'cart',
+  machine: createMachine({
+    context: { total: 5, coupon: undefined as string | undefined },
+    on: { add: { actions: assign({ coupon: ({ event }) => event.coupon }) } },
+  }),
+  durable: { version: 1, index: ['total', 'coupon'] },
+});
 const untilAborted = (_: unknown, signal: AbortSignal) =>
   new Promise((resolve) => signal.addEventListener('abort', resolve));
 const mail = defineJob({ name: 'mail', run: untilAborted });
@@ -45,6 +54,8 @@ const startShop = (servers: string) => {
     keyed(order, { historyMs: 3_600_000 }),
     keyed(invoice),
     keyed(refund),
+    keyed(parcel),
+    keyed(cart),
     jobs(mail, pool),
     jobs(fax, pool),
     jobs(hook, { ...pool, lanes: { concurrency: 1 } }),
@@ -171,6 +182,30 @@ it('pages and searches dead letters, and retries exactly the matching ones', asy
   await expectAccessible(page, 'results');
   const stored = await system.deadLettersOf(invoice).list({ limit: 200 });
   expect(stored.letters.map(({ key }) => key).sort()).toEqual([...numbered('north', 101), 'south-3']);
+  await letters.getByRole('searchbox').fill('north');
+  expect(await letters.getByRole('log').count()).toBe(0);
+});
+
+it('returns to the first page when a later one becomes empty', async () => {
+  const fail = (key: string, via: string) => system.actor(parcel, key).request({ type: 'note', via });
+  await Promise.all(numbered('depot', 100).map((key) => fail(key, 'depot')));
+  await fail('last', 'depot');
+  const page = await open('parcel');
+  const letters = page.getByRole('region', { name: 'Dead letters' });
+  await letters.getByRole('button', { name: 'Next' }).click();
+  await button(page, 'Discard note for last').click();
+  await answer(page, 'Discard');
+  await letters.getByRole('link', { name: 'depot-0000' }).waitFor();
+  expect(await system.deadLettersOf(parcel).list()).toMatchObject({ total: 100 });
+});
+
+it('has a column for each indexed field that any row has', async () => {
+  await system.actor(cart, 'a').send({ type: 'add' });
+  await system.actor(cart, 'b').send({ type: 'add', coupon: 'SPRING' });
+  const page = await open('cart');
+  await expectKeys(page, ['a', 'b']);
+  expect(await page.getByRole('columnheader').allInnerTexts()).toContain('coupon');
+  expect(await page.locator('tbody td:nth-of-type(3)').allInnerTexts()).toEqual(['–', 'SPRING']);
 });
 
 it('finds abandoned work, reports a task that fails again, and asks before it discards', async () => {
@@ -230,7 +265,7 @@ it('suggests a job for an empty pool, and names the state of a finished job once
   await system.pool(fax).submit({}, { id: 'offer' });
   await page.getByRole('link', { name: 'offer' }).click();
   const header = page.locator('article > header');
-  await header.getByText('working').waitFor();
+  await header.getByText('running').waitFor();
   finishFax();
   await header.getByText('done').first().waitFor();
   expect(await header.getByText('done').count()).toBe(1);

@@ -38,6 +38,11 @@ export class Router {
     return this.#params.get('selected') ?? undefined;
   }
 
+  /** The lane to which a pool's page is restricted. */
+  get lane(): string | undefined {
+    return this.#params.get('lane') || undefined;
+  }
+
   /** The index of the open synced folder. */
   get folder(): number {
     return Number(this.#params.get('folder') ?? 0);
@@ -58,13 +63,17 @@ export class Router {
     return this.#hrefWith({ view: 'actors', actor: root, selected });
   }
 
+  laneHref(pool: string, lane: string): string {
+    return this.#hrefWith({ view: 'actors', actor: pool, lane: lane || undefined });
+  }
+
   folderHref(view: FolderView, folder: number, path?: string): string {
     return this.#hrefWith({ view, folder: folder === 0 ? undefined : String(folder), path: path || undefined });
   }
 
   #hrefWith(params: Readonly<Record<string, string | undefined>>): string {
     const parts = new URLSearchParams(this.#params);
-    for (const name of ['view', 'actor', 'selected', 'folder', 'path']) parts.delete(name);
+    for (const name of ['view', 'actor', 'selected', 'lane', 'folder', 'path']) parts.delete(name);
     for (const [name, value] of Object.entries(params)) if (value !== undefined) parts.set(name, value);
     // Slashes are left unescaped for readability: `actor=validator-1/election`.
     return `#${parts.toString().replaceAll('%2F', '/')}`;

@@ -1,5 +1,6 @@
 <script lang="ts">
 /** Lists the dead letters of keyed actors, which are kept until an operator retries or discards them. */
+import { untrack } from 'svelte';
 import {
   type ListedLetter,
   type ResendRequest,
@@ -48,6 +49,11 @@ const disabled = $derived(command.isRunning);
 /** The results are listed separately, because a dead letter disappears when it is handled or gets a new number. */
 let results = $state.raw<readonly (ResentLetter & { readonly name: string | undefined })[]>([]);
 let batchSize = $state(0);
+// The results belong to the dead letters that were listed when the command began.
+$effect(() => {
+  void list.filter;
+  if (!untrack(() => command.isRunning)) [results, batchSize, command.outcome] = [[], 0, undefined];
+});
 const tones = { handled: 'good', failed: 'bad', refused: 'bad', queued: 'warn', running: 'warn', unknown: 'warn' };
 
 const resend = async (batch: readonly ListedLetter[]): Promise<undefined> => {
@@ -126,7 +132,7 @@ const run: Command['run'] = (action, options) =>
         {@const subject = `${event.type} for ${name}`}
         <li>
           <div class="subject">
-            <a class="clip" title={key} href={router.href('actors', `${client.id}/${key}`)}>{name}</a>
+            <a class="clip" title={name} href={router.href('actors', `${client.id}/${key}`)}>{name}</a>
             <time class="dim">#{number}, {dateTimeText(atMs)}</time>
           </div>
           {#if client.mayControl}

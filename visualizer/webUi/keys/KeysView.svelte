@@ -1,10 +1,12 @@
 <script lang="ts">
 /** Lists the instances of a keyed actor with their states. Neither listing nor opening one activates it. */
 import { untrack } from 'svelte';
+import { SvelteSet } from 'svelte/reactivity';
 import { stateText } from '../../../protocol/supervisor/withoutSchemas.ts';
 import { unfinishedJobStates } from '../../../protocol/supervisor/workText.ts';
 import { flattenStates, readStatechart, type State } from '../../chart/statechart.ts';
 import { uiErrorText } from '../commands/outcome.ts';
+import { poll } from '../poll.ts';
 import type { Router } from '../router.svelte.ts';
 import { countText, dateTimeText, durationSummary, formatNumber, valueText } from '../text.ts';
 import DeadLetterList from './DeadLetterList.svelte';
@@ -75,9 +77,7 @@ const showsCounts = (filter: keyof KeysQuery): boolean =>
 const jobStatusLabels: Readonly<Record<string, string>> = { active: 'unfinished', done: 'finished' };
 
 const rows = $derived(page?.actors ?? []);
-const fields = $derived(Object.keys(rows[0]?.fields ?? {}));
-const lane = $derived(list.filter.lane);
-const hasLanes = $derived(rows.some((row) => row.lane !== undefined));
+const fields = $derived([...new Set(rows.flatMap((row) => Object.keys(row.fields)))]);
 const hasWork = $derived(rows.some(({ work }) => work?.length));
 const cancelJob = (key: string): Promise<void> => client.cancelJob(key).finally(() => list.reload());
 
@@ -98,6 +98,34 @@ const openMatch = async (text: string): Promise<void> => {
 const onkeydown = ({ key }: KeyboardEvent): void => {
   if (key === 'Enter' && searchText) openMatch(searchText).catch((error) => (list.errorMessage = uiErrorText(error)));
 };
+
+// ── Lanes ───────────────────────────────────────────────────────────────────
+
+const { lane } = $derived(router);
+const hasLanes = $derived(rows.some((row) => row.lane !== undefined));
+/** Typed text is trimmed, whereas a link names its lane exactly. */
+let laneText = $state('');
+$effect.pre(() => {
+  if (lane !== list.filter.lane) list.filterBy({ lane });
+  if (lane !== untrack(() => laneText.trim())) laneText = lane ?? '';
+});
+
+const pausedLanesRefreshMs = 3_000;
+const pausedLanes = new SvelteSet<string>();
+/** Each lane takes a request, so only those that have unfinished jobs on this page are checked. */
+const checkPausedLanes = async (signal: AbortSignal): Promise<void> => {
+  for (const name of new Set(rows.flatMap((row) => (row.status === 'active' && row.lane) || []))) {
+    signal.throwIfAborted();
+    if ((await client.laneStatus(name)).isPaused) pausedLanes.add(name);
+    else pausedLanes.delete(name);
+  }
+};
+// The panel of a selected lane shows its status, and the list reports a process that cannot be reached.
+$effect(() =>
+  hasLanes && lane === undefined
+    ? poll(pausedLanesRefreshMs, checkPausedLanes, (error) => error && pausedLanes.clear())
+    : undefined,
+);
 </script>
 
 <div class="view">
@@ -135,7 +163,8 @@ const onkeydown = ({ key }: KeyboardEvent): void => {
         aria-label="Lane"
         placeholder="Exact name of a lane"
         maxlength="128"
-        bind:value={() => lane ?? '', (name) => list.filterBy({ lane: name || undefined })}
+        bind:value={laneText}
+        oninput={({ currentTarget }) => location.replace(router.laneHref(client.id, currentTarget.value.trim()))}
       >
     {/if}
     {#if page?.statuses !== undefined}
@@ -225,7 +254,14 @@ const onkeydown = ({ key }: KeyboardEvent): void => {
               <tr>
                 <th scope="row"><a href={router.href('actors', `${client.id}/${key}`)}>{row.id ?? key}</a></th>
                 {#if hasLanes}
-                  <td>{row.lane}</td>
+                  <td>
+                    {#if row.lane !== undefined}
+                      <a href={router.laneHref(client.id, row.lane)}>{row.lane}</a>
+                      {#if lane === undefined && actorStatus === 'active' && pausedLanes.has(row.lane)}
+                        <span class="warn">paused</span>
+                      {/if}
+                    {/if}
+                  </td>
                 {/if}
                 <td>
                   {value == null ? 'unreadable' : stateText(isPool ? work?.[0]?.state : value)}
@@ -247,7 +283,7 @@ const onkeydown = ({ key }: KeyboardEvent): void => {
                   </td>
                 {/if}
                 {#each fields as field (field)}
-                  <td>{valueText(fieldValues[field])}</td>
+                  <td>{Object.hasOwn(fieldValues, field) ? valueText(fieldValues[field]) : '–'}</td>
                 {/each}
                 <td class="number" title={atMs === undefined ? undefined : dateTimeText(atMs)}>
                   {atMs === undefined ? '–' : `${durationSummary(Date.now() - atMs)} ago`}

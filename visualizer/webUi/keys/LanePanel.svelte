@@ -19,6 +19,9 @@ const { client, lane, onchange }: Props = $props();
 const refreshMs = 2_000;
 const command = new Command();
 let status = $state.raw<VerbReply<'lane.status'>>();
+/** These counts come from the index, which the controls must not wait for. */
+let jobCounts = $state.raw<readonly number[]>([]);
+const [total, retrying, delayed] = $derived(jobCounts);
 let errorMessage = $state('');
 $effect(() => {
   // Polling restarts after each command, which discards a status that was read before it.
@@ -26,6 +29,10 @@ $effect(() => {
   const refresh = async (signal: AbortSignal): Promise<void> => {
     const reply = await client.laneStatus(lane);
     if (!signal.aborted) status = reply;
+    const counts = await Promise.all(
+      [undefined, 'retrying', 'delayed'].map((state) => client.countLaneJobs(lane, state)),
+    );
+    if (!signal.aborted) jobCounts = counts;
   };
   return poll(refreshMs, refresh, (message) => (errorMessage = message));
 });
@@ -46,7 +53,11 @@ const cancelAll = () => {
   {:else if status !== undefined}
     {@const { isPaused, waiting, running } = status}
     <span class:warn={isPaused}>{isPaused ? 'Paused' : 'Not paused'}</span>
-    <span>{waiting} waiting, {running} running</span>
+    {#if total === 0}
+      <span class="warn">No jobs are stored under this exact lane name.</span>
+    {:else}
+      <span>{waiting} waiting, {running} running{total && `, ${retrying} retrying, ${delayed} delayed`}</span>
+    {/if}
     <span class="dim space">Limits: {laneLimitsText(status)}</span>
     {#if client.mayControl}
       <button disabled={command.isRunning} onclick={() => run(() => client.setLanePaused(lane, !isPaused))}>

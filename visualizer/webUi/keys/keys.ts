@@ -116,6 +116,11 @@ export class KeyedActorClient {
     return askVerb(this.#bus, this.#node, 'lane.status', { id: this.id, lane }, laneRequestOptions);
   }
 
+  /** Counts the jobs of a lane, or only those in one state. */
+  async countLaneJobs(lane: string, state?: string): Promise<number> {
+    return (await this.find({ lane, state, limit: 1 }, () => {})).total;
+  }
+
   async setLanePaused(lane: string, isPaused: boolean): Promise<undefined> {
     const request = { id: this.id, lane, by: auditClientName };
     await askVerb(this.#bus, this.#node, isPaused ? 'lane.pause' : 'lane.resume', request, laneRequestOptions);

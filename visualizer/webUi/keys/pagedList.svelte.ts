@@ -50,8 +50,10 @@ export class PagedList<Filter, Reply extends Page> {
   }
 
   goTo(cursors: readonly string[], filter = this.filter): void {
-    this.#requested = { filter, cursors };
-    history.replaceState({ ...history.state, [this.#name]: this.#requested }, '');
+    // Effects call this method, and reading `#requested` after writing it would make them trigger themselves.
+    const position = { filter, cursors };
+    this.#requested = position;
+    history.replaceState({ ...history.state, [this.#name]: position }, '');
   }
 
   reload(): void {
