@@ -24,7 +24,7 @@ import {
 import { describeDueRenewal } from '../../protocol/membership/expiry.ts';
 import { validatorSetId } from '../../protocol/membership/servers.ts';
 import type { Members } from '../../protocol/membership/types.ts';
-import { crashLoopsOf, inspectCommandOf } from '../../protocol/supervisor/problems.ts';
+import { crashLoopsOf, escalationTextOf, inspectCommandOf } from '../../protocol/supervisor/problems.ts';
 import type { TreeNode } from '../../protocol/supervisor/verbs.ts';
 import { defaultThreshold, readShareHeader } from '../../protocol/tokens/groupKey.ts';
 import {
@@ -37,6 +37,7 @@ import {
   registerBusMetrics,
   serveHealth,
 } from '../../runtime/observability/health.ts';
+import { withoutSecrets } from '../../runtime/observability/log/redact.ts';
 import type { System } from '../../runtime/system/system.ts';
 import { version } from '../../runtime/version.ts';
 import type { Metrics } from '../../runtime/world/world.ts';
@@ -141,6 +142,13 @@ const checkCrashLoops = (tree: TreeNode): readonly HealthCheck[] => {
   return [{ name: 'crashes', ready: true, reason: loop.text, fix }];
 };
 
+/** An escalation is only a warning, because other checks report the actors that stay down after it. */
+const checkEscalations = (tree: TreeNode): readonly HealthCheck[] =>
+  flattenTree(tree).flatMap((child) => {
+    const text = escalationTextOf(child);
+    return text === undefined ? [] : { name: 'restarts', ready: true, warning: withoutSecrets(`${child.id} ${text}`) };
+  });
+
 /** Returns the checks that a node reports to probes and with its supervision tree. */
 export const runNodeChecks = (
   world: HealthCheckWorld,
@@ -154,6 +162,7 @@ export const runNodeChecks = (
   const commonChecks = [
     checkTree(tree),
     ...checkCrashLoops(tree),
+    ...checkEscalations(tree),
     { ...checkMember(system, members), version, ...(installation && { installedRank: installation.rank ?? 0 }) },
     ...checkMembershipExpiry(system),
     ...checkDuplicateNames(system),

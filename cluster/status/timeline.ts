@@ -1,6 +1,7 @@
 /** Records the last hour of a cluster: which nodes led, followed or were unreachable, and what changed. */
+import { escalationTextOf } from '../../protocol/supervisor/problems.ts';
 import type { TreeNode } from '../../protocol/supervisor/verbs.ts';
-import { type ClusterView, isResponding, leaderOf, type NodeView, skewOf } from './view.ts';
+import { type ClusterView, descendantRestarts, isResponding, leaderOf, type NodeView, skewOf } from './view.ts';
 import { changesBetween } from './viewChanges.ts';
 
 /** A node's role during a span: leader, follower, unsynchronised (`alone`) or unreachable (`away`). */
@@ -35,6 +36,12 @@ export const changesMax = 500;
  */
 const sampleGapMsMax = 90_000;
 
+/** The restarts of a node's actors. Its tree forgets those of removed actors and of earlier processes. */
+interface RestartTotal {
+  readonly inTree: number;
+  readonly total: number;
+}
+
 /** The history in the JSON form that `up` sends to a browser that connects later. */
 export interface TimelineHistory {
   readonly spans: readonly (readonly [node: string, spans: readonly Span[]])[];
@@ -43,6 +50,8 @@ export interface TimelineHistory {
   readonly spreads?: readonly ClockOffsetRange[];
   /** The restart count of each actor at the last poll, so that the browser detects a restart since that poll. */
   readonly restarts?: readonly (readonly [id: string, count: number])[];
+  readonly escalations?: readonly (readonly [id: string, count: number])[];
+  readonly restartTotals?: readonly (readonly [node: string, total: RestartTotal])[];
 }
 
 export class Timeline {
@@ -51,6 +60,8 @@ export class Timeline {
   #offsetRanges: readonly ClockOffsetRange[] = [];
   #lastView: ClusterView | undefined;
   #restarts: ReadonlyMap<string, number> = new Map();
+  #escalations: ReadonlyMap<string, number> = new Map();
+  #restartTotals = new Map<string, RestartTotal>();
 
   /** The spans of each node, in cluster order. */
   get nodes(): ReadonlyMap<string, readonly Span[]> {
@@ -72,12 +83,16 @@ export class Timeline {
       changes: this.#changes,
       spreads: this.#offsetRanges,
       restarts: [...this.#restarts],
+      escalations: [...this.#escalations],
+      restartTotals: [...this.#restartTotals],
     };
   }
 
   /** Prepends history that was recorded before this timeline's first sample. */
-  prependHistory({ spans, changes, spreads = [], restarts = [] }: TimelineHistory): void {
+  prependHistory({ spans, changes, spreads = [], restarts, escalations, restartTotals }: TimelineHistory): void {
     this.#restarts = new Map(restarts);
+    this.#escalations = new Map(escalations);
+    this.#restartTotals = new Map(restartTotals);
     this.#offsetRanges = [...spreads, ...this.#offsetRanges];
     for (const [name, earlierSpans] of spans)
       this.#spans.set(name, [...earlierSpans, ...(this.#spans.get(name) ?? [])]);
@@ -92,8 +107,16 @@ export class Timeline {
     this.#offsetRanges = [...recentOffsetRanges, { atMs, from: Math.min(...skews), to: Math.max(...skews) }];
   }
 
-  /** Records one sample of the cluster's state. */
-  add(view: ClusterView): void {
+  #withActorRestarts(node: NodeView): NodeView {
+    const previous = this.#restartTotals.get(node.name) ?? { inTree: 0, total: 0 };
+    const inTree = node.tree === undefined ? previous.inTree : descendantRestarts(node.tree);
+    const total = previous.total + Math.max(0, inTree - previous.inTree);
+    this.#restartTotals.set(node.name, { inTree, total });
+    return { ...node, actorRestarts: total };
+  }
+
+  /** Records one sample of the cluster's state, and returns it with restart counts that never fall. */
+  add(view: ClusterView): ClusterView {
     this.#recordClockOffsets(view);
     const { atMs } = view;
     for (const node of view.nodes) this.#extendSpan(node, view);
@@ -102,7 +125,14 @@ export class Timeline {
     const descriptions = [
       ...(previousView === undefined ? [] : changesBetween(previousView, view)),
       ...describeRestarts(this.#restarts, actors),
+      ...describeEscalations(this.#escalations, actors),
     ];
+    // A node is often silent during an escalation, so its counts are kept until it replies again.
+    const silentNames = new Set(view.nodes.flatMap(({ name, tree }) => (tree === undefined ? name : [])));
+    this.#escalations = new Map([
+      ...[...this.#escalations].filter(([id]) => silentNames.has(id.slice(0, id.indexOf('/')))),
+      ...actors.map(({ id, escalation }) => [id, escalation?.count ?? 0] as const),
+    ]);
     this.#restarts = new Map(actors.map(({ id, restarts }) => [id, restarts]));
     // After a gap in the polling, the time of a change is unknown.
     const timingNote =
@@ -110,6 +140,7 @@ export class Timeline {
     const changes = descriptions.map((text) => ({ atMs, text: text + timingNote })).reverse();
     this.#changes = [...changes, ...this.#changes].slice(0, changesMax);
     this.#lastView = previousView === undefined ? view : withLastKnownProcesses(view, previousView);
+    return { ...view, nodes: view.nodes.map((node) => this.#withActorRestarts(node)) };
   }
 
   #extendSpan(node: NodeView, view: ClusterView): void {
@@ -149,6 +180,13 @@ const describeRestarts = (
     if (killedBy !== undefined) return `${id} was restarted after a manual kill by ${killedBy}`;
     const { type, detail = type } = lastExit;
     return type === 'normal' || type === 'shutdown' ? [] : `${id} was restarted: ${detail}`;
+  });
+
+const describeEscalations = (previousCounts: ReadonlyMap<string, number>, actors: readonly TreeNode[]) =>
+  actors.flatMap((actor) => {
+    const count = actor.escalation?.count ?? 0;
+    const text = count > (previousCounts.get(actor.id) ?? count) ? escalationTextOf(actor) : undefined;
+    return text === undefined ? [] : `${actor.id} ${text}`;
   });
 
 const classifyActivity = (node: NodeView, leader: string | null): NodeActivity => {

@@ -55,6 +55,8 @@ export interface NodeView {
   readonly passingChecks?: readonly string[] | undefined;
   /** The version that a validator has reported on a device's behalf. */
   readonly version?: string | undefined;
+  /** The restarts of the node's actors that a timeline has seen, which include those of earlier processes. */
+  readonly actorRestarts?: number | undefined;
   /** The failure of a request to the node, or undefined if it replied to every request. */
   readonly trouble: RequestFailure | undefined;
 }
@@ -433,12 +435,12 @@ export const describeAbsence = (node: NodeView, includeErrorCode = true): string
 
 export const restartsOf = ({ process, tree }: NodeView): number => process?.restarts ?? tree?.restarts ?? 0;
 
-const descendantRestarts = ({ children }: TreeNode): number =>
+export const descendantRestarts = ({ children }: TreeNode): number =>
   children.reduce((sum, child) => sum + child.restarts + descendantRestarts(child), 0);
 
-/** Counts the restarts of a node's process, plus those of its actors since the process started. */
+/** Counts the restarts of a node's process, plus those of its actors. */
 export const totalRestartsOf = (node: NodeView): number =>
-  restartsOf(node) + (node.tree === undefined ? 0 : descendantRestarts(node.tree));
+  restartsOf(node) + (node.actorRestarts ?? (node.tree === undefined ? 0 : descendantRestarts(node.tree)));
 
 /** Returns the status that `host` reports, or `silent` for a running node that is not responding. */
 export const nodeStatusOf = (node: NodeView): string => {

@@ -5,7 +5,7 @@
 import type { TreeNode } from './verbs.ts';
 
 export interface ActorProblem {
-  /** The severity: 1 for a recent restart, 2 for a backlog, 3 for a blocked actor and 4 for one that is down or keeps crashing. */
+  /** The severity: 1 for a recent restart, 2 for a backlog or an escalation, 3 for a blocked actor and 4 for one that is down or keeps crashing. */
   readonly rank: 1 | 2 | 3 | 4;
   /** The text that follows the actor's name, such as `is blocked: 3 messages queued`. */
   readonly text: string;
@@ -37,6 +37,10 @@ export const lossAgeMaxMs = 10_000;
 /** Matches the state that a supervised child shows while the events of some of its actors cannot be handled. */
 export const waitingStatusPattern = /events for \d+ wait: /;
 
+/** Describes a supervisor's recent escalation, in the words that follow its name. */
+export const escalationTextOf = ({ escalation }: TreeNode): string | undefined =>
+  escalation && escalation.agoMs < restartReportWindowMs ? `escalated a failure of ${escalation.detail}` : undefined;
+
 /** @param previousMailboxSize the mailbox size a minute ago, or undefined if it is unknown */
 export const actorProblemOf = (actor: TreeNode, previousMailboxSize?: number): ActorProblem | undefined => {
   const { status, restarts, mailbox, oldestMs = 0, uptimeMs, lastExit, killedBy, crashLoop, dataLoss, state } = actor;
@@ -57,6 +61,8 @@ export const actorProblemOf = (actor: TreeNode, previousMailboxSize?: number): A
     return { rank: 2, text: `cannot keep up: ${queuedText(mailbox)}, up from ${previousMailboxSize} a minute ago` };
   if (mailbox > backlogMin) return { rank: 2, text: `is behind: ${queuedText(mailbox)}` };
   if (actor.postponedMove !== undefined) return { rank: 2, text: `has postponed the move of ${actor.postponedMove}` };
+  const escalationText = escalationTextOf(actor);
+  if (escalationText !== undefined) return { rank: 2, text: escalationText, sinceMs: actor.escalation?.agoMs };
   const reportWindowMs = killedBy === undefined ? restartReportWindowMs : killReportWindowMs;
   const isRecent = restarts > 0 && uptimeMs < reportWindowMs && !intentionalExits.includes(lastExit?.type ?? 'normal');
   if (!isRecent || status !== 'running') return undefined;

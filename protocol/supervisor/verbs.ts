@@ -114,6 +114,14 @@ const treeNodeFieldsSchema = z.object({
     })
     .optional()
     .describe('Present while the child keeps crashing (docs/health.md).'),
+  escalation: z
+    .object({
+      count: z.int().describe('Number of escalations so far.'),
+      detail: z.string().describe('The child whose failure caused the last one, and its exit reason.'),
+      agoMs: z.number(),
+    })
+    .optional()
+    .describe('For a supervisor that has escalated a failure.'),
   dataLoss: z
     .string()
     .optional()

@@ -118,6 +118,10 @@ export class Child implements MailboxHost, DirectoryEntry {
   machineRestarts = 0;
   /** The reason for the last of those restarts, unless the child has exited since. */
   lastMachineCrash: ExitReason | undefined;
+  /** The restarts under earlier incarnations of the child's supervisor. */
+  readonly earlierRestarts: number;
+  /** For a supervisor: how often it has escalated, and the cause and monotonic time of the last escalation. */
+  escalation: { readonly count: number; readonly detail: string; readonly atMs: number } | undefined;
   /** The most recent crashes, of the child itself or of one of its keyed actors. */
   crashSeries: CrashSeries | undefined;
   /** The number of messages to this child that became dead letters. */
@@ -138,6 +142,7 @@ export class Child implements MailboxHost, DirectoryEntry {
     this.dynamicOptions = ownOptions;
     this.name = ownOptions?.name ?? childNameOf(base);
     this.id = supervisor.directory.idOf(this.name);
+    this.earlierRestarts = supervisor.directory.earlierRestarts.get(this.id) ?? 0;
     const { mailbox } = base.options;
     this.mailbox = new Mailbox(this, mailbox === undefined ? defaultMailbox : resolveMailboxOptions(mailbox));
   }

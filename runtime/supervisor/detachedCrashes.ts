@@ -4,7 +4,7 @@
  * replaces the last exit.
  */
 import type { DetachedCrash } from '../../protocol/supervisor/verbs.ts';
-import { describeExit, type ExitReason, stackOf } from '../core/child/exitReason.ts';
+import { type ExitReason, stackOf } from '../core/child/exitReason.ts';
 import { childNameOf, type SupervisorDefinition } from './tree.ts';
 
 interface Crash {
@@ -14,6 +14,7 @@ interface Crash {
   readonly supervisorId: string;
   readonly supervisorDefinition: SupervisorDefinition;
   readonly reason: ExitReason;
+  readonly detail: string;
   readonly isShown: () => boolean;
   /** Monotonic time. */
   readonly atMs: number;
@@ -35,9 +36,9 @@ export class DetachedCrashes {
   /** Lists the latest crash of each child, oldest first. `nowMs` is monotonic time. */
   list(nowMs: number): DetachedCrash[] {
     const detached = this.#crashes.filter(({ isShown }) => !isShown());
-    return detached.map(({ id, name, actor, supervisorId, supervisorDefinition, reason, atMs }) => {
+    return detached.map(({ id, name, actor, supervisorId, supervisorDefinition, reason, detail, atMs }) => {
       const position = supervisorDefinition.children.findIndex((child) => childNameOf(child) === name);
-      const exit = { type: reason.type, detail: describeExit(reason) };
+      const exit = { type: reason.type, detail };
       return { id, actor, supervisorId, ...(position >= 0 && { position }), exit, agoMs: Math.round(nowMs - atMs) };
     });
   }

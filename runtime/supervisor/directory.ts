@@ -37,6 +37,8 @@ export class Directory<Entry extends DirectoryEntry = DirectoryEntry> implements
   readonly notices: Notices;
   readonly drain: TreeDrain;
   readonly detachedCrashes = new DetachedCrashes();
+  /** The restart counts of the children whose supervisor has exited, by id. Their successors continue from them. */
+  readonly earlierRestarts = new Map<string, number>();
   /** Ids of inline actors that did not stop in time. */
   readonly unresponsive = new Set<string>();
   /** Whether dispatches and mailboxes are measured, which adds about 10 % to a small dispatch. */

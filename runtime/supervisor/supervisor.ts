@@ -6,7 +6,7 @@
 import type { TreeNode } from '../../protocol/supervisor/verbs.ts';
 import { Fifo } from '../base/fifo.ts';
 import type { ChildHandle, ChildHooks, ChildView } from '../core/child/child.ts';
-import { type ExitReason, exitFields, isAbnormal } from '../core/child/exitReason.ts';
+import { describeExit, type ExitReason, exitFields, isAbnormal } from '../core/child/exitReason.ts';
 import { crashFields, toExitReason, UnitNotFoundError } from '../core/errors.ts';
 import { type AttributionTarget, runAttributedTo } from '../core/instance/attribution.ts';
 import type { MachineView } from '../core/machine/view.ts';
@@ -40,7 +40,14 @@ import {
   subtreeNamesOf,
   supervisorRulesOf,
 } from './tree.ts';
-import { definitionNameOf, toSupervisorView, toTreeNode, transitionsBetween } from './views.ts';
+import {
+  definitionNameOf,
+  findParentEntry,
+  restartCountOf,
+  toSupervisorView,
+  toTreeNode,
+  transitionsBetween,
+} from './views.ts';
 
 export class RunningSupervisor implements ParentSupervisor, AttributionTarget {
   readonly id: string;
@@ -328,7 +335,7 @@ export class RunningSupervisor implements ParentSupervisor, AttributionTarget {
       }
       case 'report':
         this.#reportChildExit(action.id, action.reason, action.next);
-        this.#recordDetachedCrash(action.id, action.reason);
+        this.#recordFailure(action.id, action.reason, action.next === 'give up');
         break;
       case 'forget':
         this.#remove(action.id);
@@ -360,10 +367,16 @@ export class RunningSupervisor implements ParentSupervisor, AttributionTarget {
   }
 
   /** Records a failure, which the child's entry stops showing once the child is removed or exits again. */
-  #recordDetachedCrash(name: string, reason: ExitReason): void {
+  #recordFailure(name: string, reason: ExitReason, escalates: boolean): void {
     const child = this.#children.get(name);
+    if (child === undefined) return;
+    const detail = child.killedBy === undefined ? describeExit(reason) : `killed manually by ${child.killedBy}`;
+    const atMs = this.world.clock.elapsed();
+    const ownEntry = escalates ? findParentEntry(child) : undefined;
+    if (ownEntry !== undefined)
+      ownEntry.escalation = { count: (ownEntry.escalation?.count ?? 0) + 1, detail: `${child.id}: ${detail}`, atMs };
     const hasEscalated = reason.type === 'shutdown' && reason.gaveUp !== undefined;
-    if (child === undefined || !(isAbnormal(reason) || hasEscalated)) return;
+    if (!(isAbnormal(reason) || hasEscalated)) return;
     this.directory.detachedCrashes.add({
       id: child.id,
       name,
@@ -371,8 +384,9 @@ export class RunningSupervisor implements ParentSupervisor, AttributionTarget {
       supervisorId: this.id,
       supervisorDefinition: this.#definition,
       reason,
+      detail,
       isShown: () => this.directory.children.get(child.id)?.lastExit === reason,
-      atMs: this.world.clock.elapsed(),
+      atMs,
     });
   }
 
@@ -388,6 +402,8 @@ export class RunningSupervisor implements ParentSupervisor, AttributionTarget {
     if (child === undefined || this.childState(name) !== undefined) return;
     this.#children.delete(name);
     child.dispose();
+    for (const removedName of subtreeNamesOf(child.definition))
+      this.directory.earlierRestarts.delete(this.directory.idOf(removedName));
     this.directory.onChildRemoved(child.id);
   }
 
@@ -401,6 +417,10 @@ export class RunningSupervisor implements ParentSupervisor, AttributionTarget {
     this.#exitReason = reason;
     this.#pendingActions.takeAll();
     this.#killChildren();
+    for (const name of this.#definition.children.map(childNameOf)) {
+      const [state, child] = [this.state.children.get(name), this.#children.get(name)];
+      if (state && child) this.directory.earlierRestarts.set(child.id, restartCountOf(state, child));
+    }
     for (const child of this.#children.values()) {
       child.dispose();
       if (this.#definition.strategy === 'dynamic') this.directory.onChildRemoved(child.id);

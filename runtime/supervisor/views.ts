@@ -98,12 +98,14 @@ type ParentHandle = ChildHandle & { children(): TreeNode[]; readonly state: Supe
 const hasChildren = (handle: ChildHandle | undefined): handle is ParentHandle =>
   handle !== undefined && 'children' in handle;
 
+export const restartCountOf = (state: ChildState, child: Child): number =>
+  child.earlierRestarts + state.restarts + child.machineRestarts;
+
 /** Describes a child as a tree node. `nowMs` is monotonic time. */
 export const toTreeNode = (state: ChildState, child: Child, nowMs: number): TreeNode => {
   const { incarnation, upSinceMs } = state;
-  const restarts = state.restarts + child.machineRestarts;
   const lastExit = child.lastMachineCrash ?? state.lastExit;
-  const { definition, mailbox } = child;
+  const { definition, escalation, mailbox } = child;
   const handle = child.current?.unit;
   const view = handle?.view();
   const value = child.recorder.findNestedValue(view?.state);
@@ -114,7 +116,7 @@ export const toTreeNode = (state: ChildState, child: Child, nowMs: number): Tree
     state: view?.state ?? '',
     ...(value !== undefined && { value }),
     status: childStatusOf(state),
-    restarts,
+    restarts: restartCountOf(state, child),
     incarnation,
     mailbox: mailbox.depth + (view?.mailbox ?? 0),
     ...(mailbox.depth > 0 && { oldestMs: Math.round(mailbox.oldestAgeMs) }),
@@ -124,6 +126,9 @@ export const toTreeNode = (state: ChildState, child: Child, nowMs: number): Tree
     pid: view?.pid ?? null,
     ...(lastExit === undefined ? {} : { lastExit: { type: lastExit.type, detail: describeExit(lastExit) } }),
     ...(lastExit?.type === 'killed' && child.killedBy !== undefined && { killedBy: child.killedBy }),
+    ...(escalation && {
+      escalation: { count: escalation.count, detail: escalation.detail, agoMs: Math.round(nowMs - escalation.atMs) },
+    }),
     ...(state.wanted && describeLoop(child.crashSeries, nowMs)),
     ...(view?.dataLoss !== undefined && { dataLoss: view.dataLoss }),
     ...(view?.postponedMove !== undefined && { postponedMove: view.postponedMove }),
@@ -134,7 +139,7 @@ export const toTreeNode = (state: ChildState, child: Child, nowMs: number): Tree
     ...(child.storageId !== undefined && { storageId: child.storageId }),
     ...(definition.kind === 'program' && definition.definition.isSingleton && { isSingleton: true }),
     ...(hasChildren(handle) && { supervision: supervisionOf(handle.state, nowMs) }),
-    children: hasChildren(handle) ? handle.children() : stoppedChildren(definition, child.directory.idOf),
+    children: hasChildren(handle) ? handle.children() : stoppedChildren(definition, child.directory),
   };
 };
 
@@ -152,20 +157,21 @@ const describePendingRestart = ({ startsInMs }: Child, lastExit: ExitReason | un
 };
 
 /** Lists the children of a stopped supervisor, so that they are reported as stopped rather than unknown. */
-const stoppedChildren = (supervisor: ChildDefinition, idOf: (name: string) => string): TreeNode[] => {
+const stoppedChildren = (supervisor: ChildDefinition, directory: Child['directory']): TreeNode[] => {
   if (supervisor.kind !== 'supervisor') return [];
+  const { earlierRestarts, idOf } = directory;
   return supervisor.definition.children.map((child) => ({
     id: idOf(childNameOf(child)),
     actor: definitionNameOf(child),
     state: '',
     status: 'stopped',
-    restarts: 0,
+    restarts: earlierRestarts.get(idOf(childNameOf(child))) ?? 0,
     incarnation: 0,
     mailbox: 0,
     uptimeMs: 0,
     isolation: child.options.isolation ?? (child.kind === 'program' ? 'process' : 'inline'),
     pid: null,
-    children: stoppedChildren(child, idOf),
+    children: stoppedChildren(child, directory),
   }));
 };
 
@@ -284,7 +290,7 @@ export const blastRadius = (child: Child, reason?: ExitReason): BlastRadius => {
 };
 
 /** Returns the entry that represents this child's supervisor one level up in the tree, or undefined for the root. */
-const findParentEntry = ({ supervisor, directory }: Child): Child | undefined => {
+export const findParentEntry = ({ supervisor, directory }: Child): Child | undefined => {
   const entry = directory.children.get(supervisor.id);
   return entry?.current?.unit === supervisor ? entry : undefined;
 };

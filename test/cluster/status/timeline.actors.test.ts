@@ -4,7 +4,7 @@ import { Timeline } from '../../../cluster/status/timeline.ts';
 import { actorProblemOf } from '../../../protocol/supervisor/problems.ts';
 import type { TreeNode } from '../../../protocol/supervisor/verbs.ts';
 import { buildActorRows } from '../../../visualizer/webUi/tree/rows.ts';
-import { childOf, nodeOf, viewOf } from '../../support/cluster/clusterViews.ts';
+import { childOf, nodeOf, silentNode, viewOf } from '../../support/cluster/clusterViews.ts';
 
 const killed = { restarts: 1, lastExit: { type: 'killed', detail: 'killed(SIGKILL)' }, killedBy: 'alice' } as const;
 const viewWith = (...actors: Partial<TreeNode>[]) => {
@@ -41,4 +41,25 @@ test('the notice of a deliberate kill names the operator and expires after a min
 
 test("a node's restart count includes the restarts of its actors", () => {
   expect(buildActorRows(viewWith({ restarts: 2 }, killed)).find(({ id }) => id === 'validator-1')?.restarts).toBe(3);
+});
+
+test('the timeline reports each escalation once, also to a browser that connects in between', () => {
+  const after = (count: number) => viewWith({ escalation: { count, detail: `a/b: crash ${count}`, agoMs: 0 } });
+  const [server, browser] = [new Timeline(), new Timeline()];
+  for (const view of [viewWith({}), viewOf([silentNode('validator-1')]), after(1), after(1)]) server.add(view);
+  browser.prependHistory(server.history);
+  for (const view of [after(2), after(2)]) browser.add(view);
+  expect(browser.changes.map(({ text }) => text).filter((text) => text.includes('actor-0'))).toEqual(
+    [2, 1].map((count) => `validator-1/actor-0 escalated a failure of a/b: crash ${count}`),
+  );
+});
+
+test("a node's restart count does not fall when it is silent or its tree forgets restarts", () => {
+  const [server, browser] = [new Timeline(), new Timeline()];
+  const views = [viewWith({ restarts: 5 }), viewOf([silentNode('validator-1')]), viewWith({ restarts: 5 }), viewWith()];
+  const countIn = (timeline: Timeline, view: ReturnType<typeof viewOf>) =>
+    buildActorRows(timeline.add(view)).find(({ id }) => id === 'validator-1')?.restarts;
+  expect(views.map((view) => countIn(server, view))).toEqual([5, 5, 5, 5]);
+  browser.prependHistory(server.history);
+  expect(countIn(browser, viewWith(killed))).toBe(6);
 });

@@ -56,6 +56,7 @@ const nameOf = (id: string): string => id.slice(id.lastIndexOf('/') + 1);
 const withCrash = (branch: Branch, { exit, agoMs }: DetachedCrash): Branch => ({
   ...branch,
   lastExit: exit,
+  killedBy: undefined,
   crashedAgoMs: agoMs,
   incident: agoMs < incidentMs ? 'crashed' : branch.incident,
 });

@@ -37,7 +37,7 @@ const actors = $derived(allRows.filter(({ isGroup }) => isGroup !== true));
 const warningCount = $derived(actors.filter((row) => severityOf(row) > 1).length);
 const restartedCount = $derived(actors.filter((row) => severityOf(row) === 1).length);
 /** The label of each rank of `ActorProblem`, for screens too narrow for its text. */
-const problemLabels = { 1: 'restarted', 2: 'backlog', 3: 'blocked', 4: 'down' };
+const problemLabels = { 1: 'restarted', 2: 'warning', 3: 'blocked', 4: 'down' };
 const problemTones = { 1: 'dim', 2: 'warn', 3: 'bad', 4: 'bad' };
 const rows = $derived(filterAndSortRows(allRows, { text: filter, expandedGroups, sortBy }));
 const firstRenderedIndex = $derived(Math.max(0, Math.floor(scrollTop / rowHeight) - overscanRows));

@@ -2,10 +2,12 @@
 import { expect, test } from 'vitest';
 import type { ClusterView } from '../../../../cluster/status/view.ts';
 import { supervisor } from '../../../../index.ts';
+import { problemsOf } from '../../../../protocol/supervisor/problems.ts';
 import type { TreeNode } from '../../../../protocol/supervisor/verbs.ts';
 import { rectsOverlap } from '../../../../visualizer/chart/geometry.ts';
 import {
   type Branch,
+  exitText,
   flattenBranches,
   hasCrashed,
   processTreeOf,
@@ -113,4 +115,40 @@ test('a crash stays in the list after a sibling has restarted that child', async
     { name: 'a' },
     { name: 'c', lastExit: { detail: 'error(CRASH): boom' }, crashedAgoMs: 20_000, incident: 'restarted' },
   ]);
+});
+
+test('a manual kill keeps its cause after a restart and a stop', () => {
+  const { unit, root } = startLine();
+  unit.directory.children.get('node-1/other')?.kill('alice');
+  for (const command of ['command.restart', 'command.stop'] as const) {
+    unit.command(command, 'other');
+    expect(flattenBranches(root()).filter(hasCrashed).map(exitText)).toEqual(['killed manually by alice']);
+  }
+});
+
+test('restart counts continue after each escalation, and while the supervisor is stopped', () => {
+  const { stage, node, unit } = startLine();
+  const counts = () => ['line', 'c'].map((name) => node(name).restarts);
+  for (const escalations of [1, 2]) {
+    for (let crash = 0; crash < 3; crash += 1) stage.ends('c');
+    expect(counts()).toEqual([escalations, 2 * escalations]);
+  }
+  unit.command('command.stop', 'line');
+  expect(counts()).toEqual([2, 4]);
+
+  const definition = unit.childSpec('line')!;
+  unit.command('command.delete', 'line');
+  unit.add(definition);
+  expect(counts()).toEqual([0, 0]);
+});
+
+test('an escalation is a warning for ten minutes, even if the supervisor is restarted by command', async () => {
+  const { stage, unit, clock } = startLine();
+  for (let crash = 0; crash < 3; crash += 1) stage.ends('c');
+  unit.command('command.restart', 'line');
+  expect(problemsOf(unit.children())).toMatchObject([
+    { text: 'node-1/line escalated a failure of node-1/c: error(CRASH): boom', isFailure: false },
+  ]);
+  await clock.advance(600_000);
+  expect(problemsOf(unit.children())).toEqual([]);
 });
