@@ -2,7 +2,7 @@
  * Checks that a node's radio delivers channel measurements, which the sampler actor collects in windows of frames.
  * Without them, keys are silently derived from public bits instead of the channel.
  */
-import { membersFact } from '../../actors/facts.ts';
+import { membersFact, presenceFact } from '../../actors/facts.ts';
 import { windowSpacingMs } from '../../actors/radio/schedule.ts';
 import { askVerb } from '../../bus/askVerb.ts';
 import { errorText } from '../../protocol/errors.ts';
@@ -115,6 +115,15 @@ export class RadioMonitor implements Monitor {
     if (this.#unusableDataFault.isConfirmed)
       return problem('warning', `the radio's measurements are unusable: ${reason}`, radioFix);
     if (hasNoFrames || epoch === null) return unknown(reason ?? 'no window has been measured yet');
+    // A simulated radio computes frames for every member, even for one that has never run.
+    if (status.source.startsWith('sim:') && !this.#reachesDevice)
+      return ok('no device is connected, so there is no channel to measure');
     return ok('measuring the channel');
+  }
+
+  get #reachesDevice(): boolean {
+    const { system, world } = this.#node;
+    const names = [world.identity.name, ...(system.facts.get(presenceFact)?.connected ?? [])];
+    return names.some((name) => system.facts.get(membersFact)?.byName(name)?.role === 'device');
   }
 }

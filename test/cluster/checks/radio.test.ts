@@ -45,3 +45,16 @@ test('a validator reports no radio failure while the cluster has no device', asy
     expect(summarizeChecks(checks())).toEqual([{ name: 'radios', status: 'ok' }]);
   }
 });
+
+test('a simulated radio is reported as measuring only while a device is connected', async () => {
+  const cluster = await startSimulatedCluster({ validators: 1, radio: () => 'sim:' }, 1);
+  const world = cluster.world('validator-1');
+  const bus = world.bus as BusCore;
+  const node = { world, system: cluster.system('validator-1'), askOwnNode: bus.askOwnNode.bind(bus) };
+  const { checks } = runMonitors([new RadioMonitor(node)], world.clock);
+  await cluster.clock.advance(22_000);
+  expect(checks()).toMatchObject([{ detail: 'measuring the channel' }]);
+  cluster.crash('device-1');
+  await cluster.clock.advance(60_000);
+  expect(checks()).toMatchObject([{ detail: 'no device is connected, so there is no channel to measure' }]);
+});
