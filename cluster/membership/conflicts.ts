@@ -18,7 +18,7 @@ import { pollUntil } from '../../timing/waiting.ts';
 import { systemCodeOf } from '../errors.ts';
 import { type ClusterFiles, readClusterMembership } from '../files/clusterFiles.ts';
 import { applyPendingChange } from '../files/write.ts';
-import type { PushResult } from './heldMembership.ts';
+import { isConflict, type PushResult } from './heldMembership.ts';
 
 type Requester = Pick<Bus, 'ask'>;
 
@@ -87,15 +87,6 @@ export const writeIfUnchanged = async <T>(
     rmSync(lock, { recursive: true, force: true });
   }
 };
-
-const conflictCodes: ReadonlySet<string> = new Set([
-  'MEMBERSHIP_FORKED',
-  'MEMBERSHIP_KEY_REVOKED',
-  'MEMBERSHIP_ROLLED_BACK',
-]);
-
-/** Checks whether the node rejected a push because it already had another change. */
-export const isConflict = ({ error }: PushResult): boolean => error !== null && conflictCodes.has(error.code);
 
 const agreementPolling = { intervalMs: 200, timeoutMs: 10_000 };
 

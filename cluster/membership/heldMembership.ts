@@ -178,6 +178,15 @@ export const fetchTokenThreshold = (bus: Requester, snapshot: Snapshot): Promise
 export const isRejection = ({ error }: PushResult): boolean =>
   error !== null && /^(MEMBERSHIP|ADMIN_PROOF|STORE)_/.test(error.code);
 
+const conflictCodes: ReadonlySet<string> = new Set([
+  'MEMBERSHIP_FORKED',
+  'MEMBERSHIP_KEY_REVOKED',
+  'MEMBERSHIP_ROLLED_BACK',
+]);
+
+/** Checks whether the node rejected a push because it already had another change. */
+export const isConflict = ({ error }: PushResult): boolean => error !== null && conflictCodes.has(error.code);
+
 /**
  * Returns a failure if the node is not connected. This small request precedes a push, because a large membership is
  * almost a megabyte.

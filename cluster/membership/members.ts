@@ -26,18 +26,13 @@ import {
   ServerOutdatedError,
 } from '../status/singleServer.ts';
 import { connectIfRunning, reconnectWithNewKey } from './adminCredentials.ts';
-import {
-  assertValidatorsUnchanged,
-  ConcurrentChangeError,
-  hasWonConflict,
-  isConflict,
-  writeIfUnchanged,
-} from './conflicts.ts';
+import { assertValidatorsUnchanged, ConcurrentChangeError, hasWonConflict, writeIfUnchanged } from './conflicts.ts';
 import {
   type ClusterTime,
   fetchClusterTime,
   fetchNewestMembership,
   fetchValidatorMemberships,
+  isConflict,
   isRejection,
   type MembershipPush,
   type PushResult,

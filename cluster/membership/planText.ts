@@ -3,10 +3,11 @@ import type { ChangePlan } from '../../protocol/membership/plan.ts';
 import { validatorNamesOf } from '../../protocol/membership/types.ts';
 
 /** Lists the consequences that the difference between the two memberships does not show. */
-export const planLines = ({ needsLedgerRecovery, secrets }: ChangePlan): readonly string[] =>
+export const planLines = ({ needsLedgerRecovery, renewsRoutes, secrets }: ChangePlan): readonly string[] =>
   [
     secrets && secrets.threshold !== secrets.thresholdBefore && `~ the token threshold: ${secrets.threshold}`,
     secrets?.routeSecret === 'new' && '~ the route secret of the nats-servers',
+    renewsRoutes && 'then: the nats-servers reconnect to each other, which can cause a leader failover',
     ...(secrets?.draining ?? []).map((name) => `then: move the stored data off ${name}`),
     needsLedgerRecovery && 'then: authorise the current validators to continue the ledger, which pauses until then',
     secrets?.formerHolders.length &&

@@ -16,6 +16,7 @@ import { assertKeepsServer, validatorSetId, validatorsWithServer } from './serve
 import { differingParameters, signedValues } from './signedParameters.ts';
 import { diffMemberships, highestAssignedRank, loginKeysOf } from './successor.ts';
 import type { Settings, Snapshot, SnapshotFields } from './types.ts';
+import { assertNoneRevoked, assertUniqueMembers } from './verify.ts';
 
 export interface ChangePlan {
   readonly fields: Pick<SnapshotFields, 'members' | 'rankMax' | 'revoked' | 'signsAlone'>;
@@ -42,6 +43,8 @@ export interface ChangePlan {
   /** Whether the cluster has outlived the backup from which the directory was restored. */
   readonly hasOutlivedBackup: boolean;
   readonly needsLedgerRecovery: boolean;
+  /** Whether a device leaves servers that are known to be too old to disconnect it without renewing their routes. */
+  readonly renewsRoutes: boolean;
   readonly losses: readonly Loss[];
   /** The keys that are neither listed nor revoked afterwards, and those whose revocation a hand-over ends. */
   readonly unrevokedKeys: readonly string[];
@@ -57,6 +60,8 @@ export const isUnchangedError = (error: unknown): boolean =>
 
 const assertValidEdits = ({ current, departing, next }: Transition, intent: Intent, observation: Observation): void => {
   const configuredNames = configuredNamesOf(observation);
+  assertUniqueMembers(next.members);
+  assertNoneRevoked(next.members, next.revoked ?? []);
   assertKeepsServer(configuredNames, current, next);
   if (departing.length > 1)
     throw invalidIntent('remove or revoke one validator at a time, so that its data can move first');
@@ -131,6 +136,11 @@ const exposesCa = (current: Snapshot, next: SnapshotFields): boolean =>
   revokesValidator(current, next) ||
   next.revoked?.includes(encodeNkeyPublic(current.groupKey)) === true;
 
+const renewsRoutes = ({ current, next }: Transition, observation: Observation): boolean =>
+  typeof observation.storage?.missingVersion === 'string' &&
+  validatorsWithServer(next, configuredNamesOf(observation)).length > 1 &&
+  diffMemberships(current, next).removed.some(({ role }) => role === 'device');
+
 /** @throws IsochronError if the change is refused */
 export const planChange = (current: Snapshot, intent: Intent, observation: Observation): ChangePlan => {
   const { type } = intent;
@@ -197,6 +207,7 @@ export const planChange = (current: Snapshot, intent: Intent, observation: Obser
     expectsActors: type === 'rebuild' || (!isLocal && observation.hasApplication !== false),
     hasOutlivedBackup: restore === 'survived',
     needsLedgerRecovery: type !== 'rebuild' && changeNeedsRecovery(current, next),
+    renewsRoutes: renewsRoutes(transition, observation),
     losses,
     unrevokedKeys,
     warnings,

@@ -76,7 +76,8 @@ export const getMemberByName = ({ members }: SnapshotFields, name: string): Memb
   const member = members.find((candidate) => candidate.name === name);
   if (member !== undefined) return member;
   const memberNames = members.map((candidate) => candidate.name).join(', ');
-  throw new MembershipError('MEMBERSHIP_UNKNOWN_MEMBER', 'members', `expected a member name: ${memberNames}`);
+  const problem = `${name} is no longer a member, or never was; expected a member name: ${memberNames}`;
+  throw new MembershipError('MEMBERSHIP_UNKNOWN_MEMBER', 'members', problem);
 };
 
 /** @throws MembershipError if no member is a validator */

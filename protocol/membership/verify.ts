@@ -245,7 +245,7 @@ const parseSnapshot = (json: SnapshotJson, adminProof: AdminProof): Omit<Snapsho
     const members = json.members.map(parseMember);
     const revoked = json.revoked ?? [];
     assertUniqueMembers(members);
-    assertNoneRevoked(members, json.issuer_peer_id, revoked);
+    assertNoneRevoked(members, revoked, json.issuer_peer_id);
     return {
       clusterId: json.cluster_id,
       issuedAtNs: parseRfc3339Nano(json.issued_at, 'issued_at'),
@@ -383,17 +383,17 @@ const assertMember = (member: Member, index: number, peerIds: ReadonlySet<string
 };
 
 /** @throws MembershipError for the first member that breaks a rule */
-const assertUniqueMembers = (members: readonly Member[]): void => {
+export const assertUniqueMembers = (members: readonly Member[]): void => {
   const peerIds = new Set(members.map((member) => member.peerId));
   for (const [index, member] of members.entries()) assertMember(member, index, peerIds);
   for (const key of uniqueFields) assertUnique(members, key);
 };
 
 /** @throws MembershipError if a member or the issuer has a revoked key. */
-const assertNoneRevoked = (members: readonly Member[], issuer: string, revoked: readonly string[]): void => {
+export const assertNoneRevoked = (members: readonly Member[], revoked: readonly string[], issuer?: string): void => {
   if (revoked.length === 0) return;
   const keys = new Set(revoked);
-  if (keys.has(issuer)) throw revokedKeyError('issuer_peer_id', issuer);
+  if (issuer !== undefined && keys.has(issuer)) throw revokedKeyError('issuer_peer_id', issuer);
   for (const [index, { peerId, natsKey }] of members.entries()) {
     if (keys.has(peerId)) throw revokedKeyError(`members.${index}.peer_id`, peerId);
     if (keys.has(natsKey)) throw revokedKeyError(`members.${index}.nats_key`, natsKey);

@@ -95,6 +95,7 @@ test.each([
   ['succeeded', 'NO_RESPONDERS', null],
   ['unknown', 'ASK_TIMEOUT', 'NO_RESPONDERS'],
   ['unknown', 'NO_RESPONDERS', 'BUS_UNAVAILABLE'],
+  ['unknown', 'MEMBERSHIP_FORKED', null],
   ['failed', 'NO_RESPONDERS', 'NO_RESPONDERS'],
   ['failed', 'NO_RESPONDERS', 'MEMBERSHIP_ROLLBACK'],
 ])(

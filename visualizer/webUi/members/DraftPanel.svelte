@@ -7,6 +7,7 @@ import {
   type VerifiedMembership,
 } from '../../../cluster/membership/heldMembership.ts';
 import { adviceLines, planLines } from '../../../cluster/membership/planText.ts';
+import { toHex } from '../../../protocol/bytes.ts';
 import { applyEdits } from '../../../protocol/membership/intent.ts';
 import type { Site } from '../../../protocol/membership/observation.ts';
 import { planChange } from '../../../protocol/membership/plan.ts';
@@ -26,7 +27,7 @@ import {
   type StagedEdit,
   toEdit,
 } from './members.svelte.ts';
-import { publishOutcome } from './publishOutcome.ts';
+import { conflictText, publishOutcome } from './publishOutcome.ts';
 
 interface Props {
   readonly bus: BrowserBus;
@@ -40,7 +41,6 @@ interface Props {
 const { bus, membership, edits, administrator, clusterIdentity, site, watcher }: Props = $props();
 
 let joinRequest = $state('');
-let errorMessage = $state('');
 const { publication } = draft;
 
 const planEdits = ({ snapshot }: VerifiedMembership, staged: readonly StagedEdit[]) =>
@@ -58,16 +58,24 @@ const review = $derived.by(() => {
 });
 const addMember = (event: SubmitEvent): void => {
   event.preventDefault();
-  errorMessage = '';
   try {
     const edit = addEdit(joinRequest, clusterIdentity);
     applyEdits(membership.snapshot, [...edits, edit].map(toEdit));
     draft.stage(clusterIdentity, (staged) => [...staged, edit]);
     joinRequest = '';
   } catch (error) {
-    errorMessage = uiErrorText(error);
+    publication.outcome = { kind: 'failed', text: uiErrorText(error) };
   }
 };
+
+// The reply to a publication can be lost, so its outcome is also read from the membership that the nodes report.
+$effect(() => {
+  const hash = toHex(membership.snapshot.hash);
+  const complete = publication.isRunning ? undefined : draft.unconfirmed.get(hash);
+  if (complete === undefined) return;
+  draft.unconfirmed.delete(hash);
+  publication.outcome = { kind: 'succeeded', text: complete() };
+});
 
 const publish = async (): Promise<unknown> => {
   if (typeof review !== 'object') return;
@@ -75,8 +83,11 @@ const publish = async (): Promise<unknown> => {
   const current = membership;
   const reviewedEdits = edits;
   const { plan: reviewedPlan, removed } = review;
+  // A removal revokes the member's keys too.
+  const names = removed.map(({ name }) => name);
   const authority = { ...administrator, ...clusterIdentity };
   const send = async () => {
+    if ((await watcher.read()).snapshot !== current.snapshot) throw new Error(conflictText);
     const nowMs = signingTime(Date.now(), await fetchClusterTime(bus, Date.now()));
     await watcher.observe(current.snapshot);
     const plan = planEdits(current, reviewedEdits);
@@ -87,19 +98,22 @@ const publish = async (): Promise<unknown> => {
     const fields = plannedSnapshot(current.snapshot, plan, nowMs, tokenKey);
     const next = signPlan(current.snapshot, plan, fields, { ...authority, nowMs });
     const push = { envelope: next.envelope, currentSnapshot: current.snapshot, next: next.snapshot, by: 'admin page' };
-    const outcome = publishOutcome(next.snapshot.seq, await pushMembership(bus, push));
+    const { hash, seq } = next.snapshot;
+    const outcome = publishOutcome(seq, await pushMembership(bus, push), names);
+    const complete = (summary = `Version ${seq} has taken effect.`): string => {
+      draft.stage(clusterIdentity, (staged) => staged.filter((edit) => !reviewedEdits.includes(edit)));
+      const draining = (plan.secrets?.draining ?? []).filter((name) => !site.localNames.includes(name));
+      return [
+        summary,
+        ...draining.map((name) => `Keep ${name} running until isochron membership apply succeeds.`),
+        ...adviceLines(plan, (words) => `isochron ${words.join(' ')}`),
+      ].join('\n');
+    };
+    if (outcome.kind === 'unknown') draft.unconfirmed.set(toHex(hash), complete);
     if (outcome.kind !== 'succeeded') return outcome;
-    draft.stage(clusterIdentity, (staged) => staged.filter((edit) => !reviewedEdits.includes(edit)));
     watcher.membership = next;
-    const draining = (plan.secrets?.draining ?? []).filter((name) => !site.localNames.includes(name));
-    return [
-      outcome.text,
-      ...draining.map((name) => `Keep ${name} running until isochron membership apply succeeds.`),
-      ...adviceLines(plan, (words) => `isochron ${words.join(' ')}`),
-    ].join('\n');
+    return complete(outcome.text);
   };
-  // A removal revokes the member's keys too.
-  const names = removed.map(({ name }) => name);
   const loss = `The keys of ${names.join(', ')} will never be accepted again.`;
   const confirm = { question: 'Publish a permanent revocation?', loss, action: 'Revoke' };
   return publication.run(send, names.length > 0 ? { confirm } : {});
@@ -141,6 +155,7 @@ const publish = async (): Promise<unknown> => {
       {/each}
       {#if review.plan.departing.length > 0}
         <li class="bad">! A validator that leaves is permanently revoked, which ends all current tokens</li>
+        <li>To complete the change, run <code>isochron membership apply</code> on the admin workstation.</li>
       {/if}
     </ul>
   {/if}
@@ -151,9 +166,6 @@ const publish = async (): Promise<unknown> => {
       </button>
       <button disabled={publication.isRunning} onclick={() => draft.stage(clusterIdentity, () => [])}>Undo all</button>
     </div>
-  {/if}
-  {#if errorMessage !== ''}
-    <p class="bad" role="alert">{errorMessage}</p>
   {/if}
   <OutcomeText outcome={publication.outcome} />
 </section>

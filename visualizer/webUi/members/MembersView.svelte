@@ -87,7 +87,12 @@ const stageMemberChange = (member: Member): void => {
   if (digits === undefined) throw new Error('A MAC address must have twelve hex digits, such as 02:00:5e:10:00:01.');
   const lines = addresses.split('\n').flatMap((line) => line.trim() || []);
   for (const line of lines) parseMultiaddr(line);
-  stageEdit(member.name, { name: member.name, kind: 'change', macHex: digits, addresses: lines });
+  // An untouched field is left out, so that it cannot revert another administrator's change.
+  const changedFields = {
+    ...(digits !== toHex(member.mac) && { macHex: digits }),
+    ...(lines.join() !== member.addresses.join() && { addresses: lines }),
+  };
+  stageEdit(member.name, { name: member.name, kind: 'change', ...changedFields });
 };
 const onsubmit = (event: SubmitEvent): void => {
   event.preventDefault();

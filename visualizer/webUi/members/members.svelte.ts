@@ -156,7 +156,7 @@ export const readAdminSession = (
 export type StagedEdit = { readonly name: string } & (
   | { readonly kind: 'remove' | 'revoke' }
   | { readonly kind: 'add'; readonly joinRequest: string }
-  | { readonly kind: 'change'; readonly macHex: string; readonly addresses: readonly string[] }
+  | { readonly kind: 'change'; readonly macHex?: string; readonly addresses?: readonly string[] }
 );
 
 const storageKey = 'isochron.stagedEdits';
@@ -164,12 +164,15 @@ const storageKey = 'isochron.stagedEdits';
 /** The staged edits and their publication outlive the Members view. The edits also survive a reload of this tab. */
 class Draft {
   readonly publication = new Command();
+  /** The versions whose publication had an unknown outcome, by hash. Each function completes one, and describes it. */
+  readonly unconfirmed = new Map<string, () => string>();
   /** The edits by system key, because another cluster can later be served at the same address. */
   edits = $state.raw<Readonly<Record<string, readonly StagedEdit[]>>>(
     JSON.parse(sessionStorage.getItem(storageKey) ?? '{}'),
   );
 
   stage({ systemKey }: ClusterIdentity, change: (edits: readonly StagedEdit[]) => readonly StagedEdit[]): void {
+    this.publication.outcome = undefined;
     this.edits = { [systemKey]: change(this.edits[systemKey] ?? []) };
     sessionStorage.setItem(storageKey, JSON.stringify(this.edits));
   }
@@ -192,5 +195,6 @@ export const addEdit = (line: string, { cluster, systemKey }: ClusterIdentity): 
 export const toEdit = (edit: StagedEdit): Edit => {
   if (edit.kind === 'add') return { kind: 'add', member: decodeJoinRequest(edit.joinRequest).member };
   if (edit.kind !== 'change') return edit;
-  return { kind: 'change', name: edit.name, fields: { mac: fromHex(edit.macHex), addresses: edit.addresses } };
+  const { addresses, macHex, name } = edit;
+  return { kind: 'change', name, fields: { ...(macHex && { mac: fromHex(macHex) }), ...(addresses && { addresses }) } };
 };
