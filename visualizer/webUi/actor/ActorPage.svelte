@@ -49,6 +49,11 @@ $effect(() => (key === '' ? undefined : poll(existenceCheckMs, checkExistence, (
 
 {#if watch.view === undefined || (key !== '' && existence === undefined)}
   <p class="dim">Loading the actor…</p>
+{:else if watch.isNonMember(node)}
+  <section class="panel empty" role="status">
+    <h2>{node} is not a member of this cluster</h2>
+    <a href={router.href('members')}>Show the members</a>
+  </section>
 {:else if isTree}
   <SupervisionView {router} {connection} {id} {rows} />
 {:else if rows.some((row) => row.hasKeys && row.id === id)}

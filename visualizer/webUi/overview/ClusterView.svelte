@@ -12,6 +12,7 @@ import Components from './Components.svelte';
 import type { ClusterWatch } from './clusterWatch.svelte.ts';
 import NodeTable from './NodeTable.svelte';
 import WarningList from './WarningList.svelte';
+import Words from './Words.svelte';
 import { clusterWarnings } from './warnings.ts';
 
 interface Props {
@@ -181,7 +182,9 @@ const axis = $derived.by(() => {
         <!-- svelte-ignore a11y_no_noninteractive_tabindex (a scrolled area must be reachable by keyboard) -->
         <ol tabindex="0" aria-label="Events, newest first">
           {#each changes as { atMs, text }, index (changes.length - index)}
-            <li><time class="dim">{timeOfDay(atMs)}</time> <span>{text}</span></li>
+            <li>
+              <time class="dim">{timeOfDay(atMs)}</time> <span><Words {text} /></span>
+            </li>
           {/each}
         </ol>
       {/if}

@@ -7,6 +7,7 @@ import { poll } from '../poll.ts';
 import type { Router } from '../router.svelte.ts';
 import { countText } from '../text.ts';
 import { fetchServiceStats, findDeliveryNode, type ServiceStats } from './serviceStats.ts';
+import Words from './Words.svelte';
 
 interface Props {
   readonly router: Router;
@@ -64,7 +65,9 @@ const tones: Readonly<Record<ComponentStatus, string>> = { ok: 'good', unknown: 
           {#if stats[name] !== undefined}
             <small>{stats[name]}</small>
           {/if}
-          <small class="dim">{findings.length === 0 ? detail : countText(findings.length, 'warning')}</small>
+          <small class="dim"
+            ><Words text={findings.length === 0 ? detail : countText(findings.length, 'warning')} /></small
+          >
         </dd>
       </div>
     {/each}

@@ -15,6 +15,7 @@ import type { Router } from '../router.svelte.ts';
 import { cpuText, fileSizeText, timeOfDay, withSign } from '../text.ts';
 import { activityOf, usageOf } from '../tree/rows.ts';
 import { type Axis, computeTicks } from './axis.ts';
+import Words from './Words.svelte';
 import { mainActorIdOf } from './warnings.ts';
 
 interface Props {
@@ -95,7 +96,9 @@ const tone = (node: NodeView): string => {
             <span class="mark">leader</span>
           {/if}
         </th>
-        <td class="dim"><span class="wrapped">{activityOf(node)}</span></td>
+        <td class="dim">
+          <span class="wrapped"><Words text={activityOf(node)} /></span>
+        </td>
         <td class="number" title="Offset from the leader's cluster clock">{skewText(node)}</td>
         <td class="number" title={node.epoch && `Term ${node.epoch.term}`}>{node.epoch?.epoch ?? '–'}</td>
         <td
@@ -148,7 +151,7 @@ th:first-child {
 .wrapped {
   display: inline-block;
   width: max-content;
-  max-width: max(120px, 10.5vw);
+  max-width: max(140px, 10.5vw);
   overflow-wrap: anywhere;
   vertical-align: middle;
   white-space: normal;

@@ -5,6 +5,7 @@ import {
   type ClusterView,
   describeAbsence,
   formatNameList,
+  isNatsServer,
   isRemoteDevice,
   isResponding,
   type NodeView,
@@ -14,6 +15,7 @@ import type { TreeNode } from '../../../protocol/supervisor/verbs.ts';
 import type { BrowserBus } from '../bus.ts';
 import { ConnectionMonitor } from '../connectionMonitor.svelte.ts';
 import type { ActorLiveness } from '../source.ts';
+import { hostId } from '../supervision/branches.ts';
 import { durationSummary } from '../text.ts';
 
 const intervalMs = 1_000;
@@ -36,12 +38,14 @@ export class ClusterWatch {
   /** Resolves after the first poll, which shows which devices are remote. */
   readonly firstPoll: Promise<void>;
   readonly #bus: BrowserBus;
+  readonly #hasMembers: boolean;
   readonly #gatherer: Gatherer;
   #timer: ReturnType<typeof setTimeout> | undefined;
 
   /** `hasMembers` is false for standalone applications, which have no member list and are discovered through NATS. */
   constructor(bus: BrowserBus, { hasMembers }: { readonly hasMembers: boolean }) {
     this.#bus = bus;
+    this.#hasMembers = hasMembers;
     const find = hasMembers ? undefined : () => bus.programs();
     this.#gatherer = new Gatherer({ bus, clock: Date, find });
     // Load the timeline from before this page was opened. It is available only if `isochron up` serves the UI.
@@ -51,6 +55,12 @@ export class ClusterWatch {
       return this.#poll();
     });
     document.addEventListener('visibilitychange', this.#onVisibilityChange);
+  }
+
+  /** Whether the membership is known and does not list this process. An application has no membership. */
+  isNonMember(name: string): boolean {
+    const members = this.#hasMembers ? (this.view?.nodes.filter(({ role }) => role !== undefined) ?? []) : [];
+    return members.length > 0 && name !== hostId && !isNatsServer(name) && members.every((node) => node.name !== name);
   }
 
   /** Reports whether a node, a server process or an actor is running, and if not, why. */
@@ -116,8 +126,7 @@ export class ClusterWatch {
     if (isReliable) this.connection.markAlive();
     if (view !== undefined) {
       this.#bus.slowDevices.names = new Set(view.nodes.filter(isRemoteDevice).map(({ name }) => name));
-      this.timeline.add(view);
-      this.view = view;
+      this.view = this.timeline.add(view);
       this.revision++;
     }
     this.#timer = setTimeout(() => void this.#poll(), document.hidden ? backgroundTabPollMs : intervalMs);

@@ -26,9 +26,11 @@ const { bus, source, watch } = $derived(connection);
 const crashesMax = 20;
 
 let filterText = $state('');
-let selectedId = $derived(router.selected);
 let pane = $state.raw<'Crashes' | 'Log'>('Crashes');
 let dialogActor = $state.raw<ActorRow>();
+
+const selectedId = $derived(router.selected);
+const select = (next: string | undefined): void => location.replace(router.treeHref(id, next));
 
 const processTree = $derived(watch.view && processTreeOf(watch.view, id));
 const branchesById = $derived(
@@ -62,9 +64,9 @@ const canOpen = (branchId: string): boolean =>
 const open = (branchId: string): void => {
   if (canOpen(branchId)) router.open('actors', branchId);
 };
-const outcomeOf = ({ status, uptimeMs, crashedAgoMs = 0 }: Branch): string => {
-  if (status === 'removed') return `removed, crashed ${durationSummary(crashedAgoMs)} ago`;
-  return status === 'running' ? `restarted ${durationSummary(crashedAgoMs || uptimeMs)} ago` : status;
+const outcomeOf = ({ status, uptimeMs, crashedAgoMs }: Branch): string => {
+  if (status === 'running') return `restarted ${durationSummary(crashedAgoMs ?? uptimeMs)} ago`;
+  return crashedAgoMs === undefined ? status : `crashed ${durationSummary(crashedAgoMs)} ago, now ${status}`;
 };
 const nameOf = (branchId: string): string => branchId.slice(branchId.lastIndexOf('/') + 1);
 
@@ -104,7 +106,7 @@ const paneTitles: readonly (typeof pane)[] = $derived(source.logs === undefined 
         {filterText}
         {selectedId}
         consequences={consequencesOf(prediction)}
-        onselect={(next) => (selectedId = next)}
+        onselect={select}
         onopen={open}
       />
       <p class="legend">
@@ -151,7 +153,7 @@ const paneTitles: readonly (typeof pane)[] = $derived(source.logs === undefined 
       <ol class="crashes" aria-label="The last crash of each child">
         {#each crashes.slice(0, crashesMax) as crash (crash.id)}
           <li>
-            <button class="quiet" onclick={() => (selectedId = crash.id)}>
+            <button class="quiet" onclick={() => select(crash.id)}>
               <strong>{crash.name}</strong>
               <span class="dim">{outcomeOf(crash)}</span>
               <span class="bad reason" class:clamp={crash.id !== selectedId}>{exitText(crash)}</span>
