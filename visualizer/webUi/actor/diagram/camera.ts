@@ -17,7 +17,7 @@ const margin = 10;
 /** Maximum zoom for fit-to-window. At this scale, a diagram's labels are as large as the rest of the UI's text. */
 const fitScaleMax = 1.17;
 /** Every region of a parallel statechart is active, so it is shown whole down to this scale, with smaller text. */
-const parallelScaleMin = 0.72;
+const parallelScaleMin = 0.68;
 
 export const fitCamera = (chart: Size, viewportSize: Size): Camera => {
   const scale = Math.max(
