@@ -101,4 +101,6 @@ it('names a job by its id, lane and real state, and cancels it only in the live 
   await button(page, 'Send').click();
   await page.getByRole('alert').getByText('for the job j4 in globex').waitFor();
   expect(`${await page.title()} ${await page.locator('body').innerText()}`).not.toContain('~globex');
+  await lane.forget('j4');
+  await page.getByText('j4 in globex no longer exists').waitFor();
 });

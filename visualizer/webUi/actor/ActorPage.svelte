@@ -8,6 +8,7 @@ import ClusterSequence from '../sequence/ClusterSequence.svelte';
 import type { Connection } from '../session.svelte.ts';
 import { hasSupervisionTree } from '../supervision/branches.ts';
 import SupervisionView from '../supervision/SupervisionView.svelte';
+import { keyText } from '../text.ts';
 import type { ActorRow } from '../tree/rows.ts';
 import ActorView from './ActorView.svelte';
 
@@ -21,10 +22,12 @@ interface Props {
 const { router, connection, id, rows, theme }: Props = $props();
 const { bus, source, watch, messages } = $derived(connection);
 
-/** This stays true while the supervisor's node is down, so that the page does not change during a restart. */
+/** These stay true while the node or process is down, so that the page does not change during a restart. */
 let isTree = $state(false);
+let hasKeys = $state(false);
 $effect.pre(() => {
   if (!isTree && watch.view !== undefined) isTree = hasSupervisionTree(watch.view, id);
+  hasKeys ||= rows.some((row) => row.hasKeys && row.id === id);
 });
 const [node = '', actor = '', ...keyParts] = $derived(id.split('/'));
 const key = $derived(keyParts.join('/'));
@@ -56,11 +59,11 @@ $effect(() => (key === '' ? undefined : poll(existenceCheckMs, checkExistence, (
   </section>
 {:else if isTree}
   <SupervisionView {router} {connection} {id} {rows} />
-{:else if rows.some((row) => row.hasKeys && row.id === id)}
+{:else if hasKeys}
   <KeysView {router} {client} />
 {:else if existence === 'does not exist' || existence === 'no longer exists'}
   <section class="panel empty" role="status">
-    <h2>{key} {existence}</h2>
+    <h2>{keyText(key)} {existence}</h2>
     <a href={router.href('actors', client.id)}>Show the keys of {client.id}</a>
   </section>
 {:else}
