@@ -44,11 +44,12 @@ export const recentActivity = ({ history, records }: Replica): readonly FolderAc
     replaced.length < rowsMax ? 0 : Math.min(...successors.map(startOf)),
     newest.length < rowsMax ? 0 : startOf(newest.at(-1) as ChangeEvent),
   ];
-  return groupActivities(
-    activities.sort((a, b) => a.atMs - b.atMs || (a.path < b.path ? -1 : 1)),
-    Math.max(...cutoffTimes),
-  );
+  return groupActivities(activities.sort(compareActivities), Math.max(...cutoffTimes));
 };
+
+/** Ties are broken too, because a version can be listed twice, and its duplicates must stay together. */
+const compareActivities = (a: Activity, b: Activity): number =>
+  a.atMs - b.atMs || (`${a.what} ${a.path}` < `${b.what} ${b.path}` ? -1 : 1);
 
 const toActivities = (version: ChangeEvent): readonly Activity[] => {
   const { file, region, type } = version;

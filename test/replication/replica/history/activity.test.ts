@@ -3,7 +3,9 @@
 import { mkdirSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { expect, it } from 'vitest';
+import type { FolderContext } from '../../../../replication/replica/context.ts';
 import { recentActivity } from '../../../../replication/replica/history/activity.ts';
+import { scanAll } from '../../../../replication/replica/scanning.ts';
 import { clock, createPair } from '../../../support/replication/members.ts';
 
 const hourMs = 3_600_000;
@@ -36,6 +38,22 @@ it('additions, changes, deletions and commits are grouped by author and time', a
     ['eu', 'added', 'photos/a photos/b photos/c plan'],
   ];
   expect(seen).toEqual([news, news]);
+});
+
+it('a deletion and a concurrent edit at the same time are each listed once', async () => {
+  const { here, there, eu, us, exchangeAll } = createPair();
+  writeFileSync(join(here, 'plan'), 'first');
+  await exchangeAll();
+  rmSync(join(here, 'plan'));
+  writeFileSync(join(there, 'plan'), 'edited');
+  for (const { site, world } of [eu, us]) await scanAll(world, site as FolderContext, new AbortController().signal);
+  await exchangeAll();
+  for (const { site } of [eu, us])
+    expect(
+      recentActivity(site.replica)
+        .map(({ what }) => what)
+        .sort(),
+    ).toEqual(['added', 'changed', 'deleted']);
 });
 
 it('a listed change stays as it is when its files are later edited, deleted or put back', async () => {
