@@ -28,12 +28,12 @@ import {
 } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
-import { messageOf, systemCodeOf } from '../../cluster/errors.ts';
+import { systemCodeOf } from '../../cluster/errors.ts';
 import { readDiskSpace } from '../../cluster/files/diskSpace.ts';
 import { moveFile, moveIfAbsent, partialFileName } from '../../cluster/files/move.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { pieceBytes } from '../messages/content.ts';
-import { ReplicationError, specialFileReason } from '../messages/errors.ts';
+import { ReplicationError, specialFileReason, unreadableReason } from '../messages/errors.ts';
 import { isWithin, joinPath, parentOf, pathProblem, privateDirName } from '../messages/paths.ts';
 import { isNarrower, type Readers } from '../messages/readers.ts';
 import {
@@ -237,7 +237,7 @@ export class NodeDisk implements Disk {
       return readdirSync(this.#absolutePath(folder), { withFileTypes: true });
     } catch (error) {
       // A directory that was deleted in the meantime is not an error.
-      if (!isNotFoundError(error)) report(folder, `cannot be read: ${messageOf(error)}`);
+      if (!isNotFoundError(error)) report(folder, unreadableReason(error));
       return [];
     }
   }

@@ -1,5 +1,5 @@
 /** Replication error codes with their HTTP statuses, and plain-language explanations of system errors. */
-import { type ErrorDetails, IsochronError } from '../../protocol/errors.ts';
+import { type ErrorDetails, errorText, IsochronError } from '../../protocol/errors.ts';
 
 const statusByCode = {
   /** The path escapes the folder or is not a valid file name. */
@@ -48,8 +48,8 @@ export const specialFileReason =
 const remedies: Readonly<Record<string, string>> = {
   ENOSPC: 'free some space on this disk',
   EDQUOT: 'free some space on this disk',
-  EACCES: 'give this user write access',
-  EPERM: 'give this user write access',
+  EACCES: 'give this user read and write access',
+  EPERM: 'give this user read and write access',
   EROFS: 'give this user write access',
   EBUSY: 'close it in the other application',
   ETXTBSY: 'close it in the other application',
@@ -100,6 +100,13 @@ export const simplifyErrorText = (text: string): string =>
     )
     .replace(/\bNATS server\b/g, 'server')
     .replace(/\b(E[A-Z]{2,}): .*/s, (match, code: string) => descriptions[code] ?? match);
+
+/** Says why a local file or directory cannot be read, and what to do. */
+export const unreadableReason = (error: unknown): string => {
+  const { code = '' } = error as { readonly code?: string };
+  const remedy = ['EACCES', 'EPERM'].includes(code) ? 'give this user read access' : 'make it readable';
+  return `cannot be read: ${descriptions[code] ?? errorText(error)}; ${remedy}, or list it in .isochronignore`;
+};
 
 /** Explains in plain language why a file could not be synced. */
 export const explainSyncFailure = ({

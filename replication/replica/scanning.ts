@@ -11,11 +11,10 @@
  * see them only at the next pause.
  */
 
-import { errorText } from '../../protocol/errors.ts';
 import type { ActorWorld } from '../../runtime/core/definition/define.ts';
 import { contentlessMetadata, type FileMetadata } from '../messages/change.ts';
 import { contentHash, hashOf, inlineBytesMax, pieceBytes, releasePieceBuffer } from '../messages/content.ts';
-import { specialFileReason } from '../messages/errors.ts';
+import { specialFileReason, unreadableReason } from '../messages/errors.ts';
 import { gitWriteOrder, isGitObject, isWithin, joinPath, privateDirName, repositoryOf } from '../messages/paths.ts';
 import type { ScannedFile } from './comparing.ts';
 import { recordReadersOnce } from './compat.ts';
@@ -179,7 +178,7 @@ class Scan {
       await work();
     } catch (error) {
       if (!isSystemError(error)) throw error;
-      this.reportUnreadable(path, `cannot be read: ${errorText(error)}`);
+      this.reportUnreadable(path, unreadableReason(error));
     }
   }
 
@@ -531,7 +530,7 @@ class Scan {
       if (disk.isDeleted(path)) this.#markRepositoryBusy(path);
       else {
         this.#context.unreadableStamps.set(path, stamp);
-        this.reportUnreadable(path, `cannot be read: ${errorText(error)}`);
+        this.reportUnreadable(path, unreadableReason(error));
       }
       return undefined;
     }

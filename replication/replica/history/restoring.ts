@@ -248,7 +248,8 @@ class FolderRestore {
     const laterFiles = this.#view.later.filter(({ path }) => isWithin(path, obstacle));
     const problem = `the ${disk.stat(obstacle)?.kind ?? 'file'} ${obstacle} is in the way`;
     if (laterFiles.at(-1)?.path !== obstacle || this.#view.isPartial) throw new Error(problem);
-    if (this.#request.removeLater !== true) throw new Error(`${problem}; replace it with --remove-later`);
+    if (this.#request.removeLater !== true)
+      throw new Error(`${problem}; rename or move it, and restore again. To replace it, use --remove-later`);
     if (this.#failed.length > 0) throw new Error(`${problem}, and was kept because other files could not be restored`);
     const undoSteps: (() => unknown)[] = [];
     try {

@@ -95,6 +95,18 @@ it.each(['stat', 'isDeleted'] as const)('a path whose %s fails is named, kept, a
   expect(buildReplicaStatus(eu.site, clock.now()).troubles).toEqual([]);
 });
 
+it('an unreadable file is reported with a remedy', async () => {
+  const { here, eu } = createPair();
+  writeFileSync(join(here, 'plan'), 'plan');
+  vi.spyOn(eu.site.disk!, 'read').mockImplementation(() => {
+    throw Object.assign(new Error("EACCES: permission denied, open 'plan'"), { code: 'EACCES' });
+  });
+  await exchange(eu);
+  expect(buildReplicaStatus(eu.site, clock.now()).troubles.map(({ text }) => text)).toEqual([
+    'cannot be read: permission denied for the file or its folder; give this user read access, or list it in .isochronignore',
+  ]);
+});
+
 it('the others see that a replica has lost its folder, and that it has recovered', { tags: 'slow' }, async () => {
   const group = new SimulatedGroup({ seed: 1, strategy: 'lww', clockErrorMs: 0, rescanMinMs: minuteMs });
   onTestFinished(() => group.close());

@@ -32,10 +32,7 @@ test.each([
   ['admin_proof.valid_to: has passed', 'The admin bundle has expired'],
   ['raise `nats.maxBytes` (--max-bytes)', 'raise `nats.maxBytes`'],
   ['members.0.peer_id: UA was revoked; generate new keys', 'UA was revoked; generate new keys'],
-  [
-    'p is in the way; replace it with --remove-later',
-    'p is in the way; replace it by selecting "Delete files created later"',
-  ],
+  ['p is in the way; move it. To replace it, use --remove-later', 'p is in the way; move it'],
   ["'eu' is taken: choose another --region", "'eu' is taken: choose another computer name"],
   ['it is not being synced; start it with --allow-deletions', 'it is not being synced'],
   ['it is full; run isochron replicate serve --room', 'it is full; run isochron replicate serve --room'],

@@ -9,7 +9,6 @@ export interface Outcome {
 /** Errors are written for the command line. Each entry replaces an option or an internal path with the UI's term. */
 const rewordings: readonly (readonly [RegExp, string])[] = [
   [/\banother --region\b/g, 'another computer name'],
-  [/\bwith --remove-later\b/g, 'by selecting "Delete files created later"'],
   [/\bwith --server\b/g, 'that runs a NATS server'],
   [/\bmembers\.\d+\.mac: (?=\w+ occurs)/g, 'The MAC address '],
   [/\badmin_proof\.valid_to: has passed/g, 'The admin bundle has expired'],
