@@ -4,7 +4,7 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { cliProgramName, commandText } from '../../cluster/commandText.ts';
 import type { ReplicaState } from '../../replication/messages/regionState.ts';
-import { countOmittedProblems, listUnsynced } from '../../replication/messages/summary.ts';
+import { countOmittedProblems, listUnsynced, presenceOf } from '../../replication/messages/summary.ts';
 import type { TransferProgress } from '../../replication/replica/context.ts';
 import type { MassDeletion } from '../../replication/replica/massDeletion.ts';
 import type { RegionStatus, RegionView } from '../../replication/replica/status.ts';
@@ -30,11 +30,13 @@ const replicaColumns = (localStatus: RegionStatus, nowMs: number): readonly Tabl
     title: 'state',
     text: (replica) => {
       if (replica.isRunning && replica.outage !== undefined) return 'not syncing';
-      if (replica.isRunning) return replica === localStatus ? 'this computer' : 'connected';
-      if (replica === localStatus) return 'not running';
-      return `${replica.isStopped ? 'stopped' : 'offline'} for ${formatDuration(Math.max(0, nowMs - replica.atMs))}`;
+      if (replica === localStatus) return replica.isRunning ? 'this computer' : 'not running';
+      const presence = presenceOf(replica);
+      return presence === 'connected'
+        ? presence
+        : `${presence} for ${formatDuration(Math.max(0, nowMs - replica.atMs))}`;
     },
-    colour: ({ isRunning, outage }) => (isRunning && outage === undefined ? 'green' : 'yellow'),
+    colour: (replica) => (presenceOf(replica) === 'connected' && replica.outage === undefined ? 'green' : 'yellow'),
   },
   {
     title: 'behind',
@@ -45,7 +47,7 @@ const replicaColumns = (localStatus: RegionStatus, nowMs: number): readonly Tabl
   {
     title: 'files',
     text: (replica) =>
-      replica.isRunning || replica === localStatus
+      presenceOf(replica) === 'connected' || replica === localStatus
         ? formatSyncSummary(replica)
         : `last seen with ${formatSyncSummary(replica)}`,
   },

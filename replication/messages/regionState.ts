@@ -100,6 +100,13 @@ const offlineAfterMs = 90_000;
 export const isOnline = ({ atMs, isStopped }: Pick<ReplicaState, 'atMs' | 'isStopped'>, nowMs: number): boolean =>
   isStopped !== true && atMs > nowMs - offlineAfterMs;
 
+/** The longest interval between two states of an idle replica, including the duration of a sync round. */
+const overdueAfterMs = 35_000;
+
+/** Whether a replica has missed its last heartbeat, but does not count as offline yet. */
+export const isOverdue = (state: ReplicaState, nowMs: number): boolean =>
+  isOnline(state, nowMs) && state.atMs <= nowMs - overdueAfterMs;
+
 /** Parses a state entry. Returns undefined if it is missing or malformed. */
 export const parseReplicaState = (text = ''): ReplicaState | undefined => {
   try {

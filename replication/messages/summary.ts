@@ -44,6 +44,13 @@ export const hasLatestChanges = (replica: Counts, local: LocalStatus): boolean =
   local.failures.length + countOutgoing(local) + replica.lagSeconds === 0 &&
   (replica.sequence ?? 0) >= (local.sequence ?? 0);
 
+/** Says what is known about another replica's connection. */
+export const presenceOf = (peer: Counts & { readonly isRunning: boolean; readonly isUnconfirmed?: boolean }) => {
+  if (peer.isStopped) return 'stopped';
+  if (peer.isUnconfirmed) return 'not seen';
+  return peer.isRunning ? 'connected' : 'offline';
+};
+
 /** Returns the number of sync errors that `troubles` leaves out. */
 export const countOmittedProblems = ({ refused, troubles }: LocalStatus): number =>
   refused - troubles.filter(({ code }) => code !== selectionExitCode).length;

@@ -27,6 +27,7 @@ import { previewRestore, type RestorePreview } from '../replica/history/rewindin
 import { previewUndo, undoDeletion } from '../replica/history/undoDeletion.ts';
 import { countHeldFiles, holdsAnyOf } from '../replica/massDeletion.ts';
 import { openReplica } from '../replica/replica.ts';
+import { withCurrentPeers } from '../replica/stateExchange.ts';
 import { buildReplicaStatus, type Conflict, type RegionStatus, type VersionView } from '../replica/status.ts';
 import {
   findGroupRestore,
@@ -185,12 +186,12 @@ const runRestore = async <Request>(
 };
 
 const handlers: { readonly [Q in ControlRequest['ask']]: Handler<Q> } = {
-  status: (replicaContext, _request, { clock, folder }) => ({
-    ...buildReplicaStatus(replicaContext, clock.now()),
+  status: async (replicaContext, _request, { clock, folder }) => ({
+    ...buildReplicaStatus(await withCurrentPeers(replicaContext, clock), clock.now()),
     ...(isReplicated(folder) && needsKeyRotation(readReplicaConfig(folder)) && { needsKeyRotation: true }),
   }),
   news: ({ replica }) => recentActivity(replica),
-  conflicts: ({ replica }) => listConflicts(replica),
+  conflicts: ({ disk, replica }) => listConflicts(replica, disk),
   conflict: (replicaContext, { path }) => loadConflict(requireDisk(replicaContext), path),
   resolve: async ({ replica }, { path, take: winnerReplicaOrVersionId }) => ({
     path,

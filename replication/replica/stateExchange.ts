@@ -8,8 +8,10 @@
 
 import type { ActorWorld } from '../../runtime/core/definition/define.ts';
 import type { World } from '../../runtime/world/world.ts';
+import type { Clock } from '../../timing/clock.ts';
+import { settlesWithin } from '../../timing/waiting.ts';
 import { hostDiskFullError, ReplicationError } from '../messages/errors.ts';
-import { parseReplicaState, type ReplicaState, stateKeyPrefix } from '../messages/regionState.ts';
+import { isOverdue, parseReplicaState, type ReplicaState, stateKeyPrefix } from '../messages/regionState.ts';
 import type { ReplicaContext } from './context.ts';
 import { customRetentionMsOf } from './history/retention.ts';
 import { announceStateChange, listLocalLocks } from './openDocuments.ts';
@@ -34,6 +36,30 @@ export const refreshHostState = async (context: ReplicaContext): Promise<void> =
  */
 export const checkHostDisk = ({ host }: ReplicaContext): void => {
   if (host?.isDiskFull === true) throw hostDiskFullError();
+};
+
+/** Reads a replica's state, dated by this machine's clock. */
+const fetchState = async ({ coordinator, link }: Pick<ReplicaContext, 'coordinator' | 'link'>, key: string) => {
+  const entry = await coordinator.getEntry(key);
+  const state = parseReplicaState(entry?.text);
+  return entry && state && { ...state, atMs: entry.storedMs + link.clockOffsets.aheadMs };
+};
+
+const peerLookupTimeoutMs = 1_000;
+
+/** Prepares a context for a status. An idle replica rarely reads its peers' states, so overdue ones are read again. */
+export const withCurrentPeers = async <C extends Partial<ReplicaContext>>(context: C, clock: Clock): Promise<C> => {
+  const { coordinator, failures, link, peers } = context;
+  if (!coordinator || !link || !peers || failures?.has('link_failed')) return context;
+  const currentPeers = new Map(peers);
+  const lookUp = async ({ region }: ReplicaState): Promise<void> => {
+    const state = await fetchState({ coordinator, link }, stateKeyPrefix + region);
+    if (state !== undefined) currentPeers.set(region, state);
+  };
+  // After a failed lookup, the peer is shown as overdue. The next sync round reports the error.
+  const overduePeers = [...peers.values()].filter((peer) => isOverdue(peer, clock.now()));
+  await settlesWithin(clock, peerLookupTimeoutMs, Promise.allSettled(overduePeers.map(lookUp)));
+  return { ...context, peers: currentPeers };
 };
 
 /** Minimum interval between routine state exchanges. */
@@ -67,12 +93,9 @@ export const exchangeState = async (
   for (const region of context.peers.keys())
     if (!keys.includes(`${stateKeyPrefix}${region}`)) context.peers.delete(region);
   for (const key of keys) {
-    const entry = await coordinator.getEntry(key);
-    const peerState = parseReplicaState(entry?.text);
-    if (peerState?.region === replica.region) publishedState = peerState;
-    if (peerState === undefined || peerState.region === replica.region) continue;
-    const atMs = entry === undefined ? peerState.atMs : entry.storedMs + context.link.clockOffsets.aheadMs;
-    context.peers.set(peerState.region, { ...peerState, atMs });
+    const state = await fetchState(context, key);
+    if (state?.region === replica.region) publishedState = state;
+    else if (state !== undefined) context.peers.set(state.region, state);
   }
   const serverUpdateCount = publishedState?.turn ?? 0;
   if (serverUpdateCount > localUpdateCount)

@@ -6,7 +6,7 @@
 import type { MetricTable } from '../../runtime/observability/metrics/metricsTable.ts';
 import { explainSyncFailure, remedyFor, simplifyErrorText } from '../messages/errors.ts';
 import type { AccessLevel } from '../messages/hosting.ts';
-import { isOnline, type ReplicaState } from '../messages/regionState.ts';
+import { isOnline, isOverdue, type ReplicaState } from '../messages/regionState.ts';
 import { selectionExitCode } from '../messages/summary.ts';
 import type { ReplicaContext, TransferProgress } from './context.ts';
 import type { ReftableConflict } from './git/reftables.ts';
@@ -98,6 +98,8 @@ export interface ConflictVersion {
   readonly kind: string;
   readonly size: number;
   readonly isWinner: boolean;
+  /** Whether the folder has a conflict copy of this losing version. */
+  readonly hasCopy: boolean;
   /** The content, if it is a short text. */
   readonly text?: string;
 }
@@ -129,6 +131,8 @@ export interface VersionView {
 export interface RegionView extends ReplicaState {
   /** Whether the replica is running. For another replica, this means that it has published its state recently. */
   readonly isRunning: boolean;
+  /** Whether another replica's connection is unknown, because its state is overdue or this replica cannot sync. */
+  readonly isUnconfirmed?: boolean;
 }
 
 interface FileProblem extends StoredRejection {
@@ -224,7 +228,11 @@ const problemsMax = 100;
 const pendingUploadsShownMax = 10;
 export const buildReplicaStatus = (context: StatusContext, nowMs: number): RegionStatus => {
   const { disk, replica } = context;
-  const peerViews = [...(context.peers?.values() ?? [])].map((peer) => ({ ...peer, isRunning: isOnline(peer, nowMs) }));
+  const peerViews = [...(context.peers?.values() ?? [])].map((peer) => ({
+    ...peer,
+    isRunning: isOnline(peer, nowMs),
+    isUnconfirmed: isOverdue(peer, nowMs) || context.failures?.has('link_failed') === true,
+  }));
   const lockout = replica.records.metadata(lockoutKey);
   const bytesMax = archiveBytesMax({ disk, replica });
   const pendingUploads = listLocalPendingUploads(replica);

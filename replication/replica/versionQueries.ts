@@ -10,6 +10,7 @@ import { tablesListSuffix } from '../messages/gitFiles.ts';
 import { commonAncestorOf, joinPath, parentOf } from '../messages/paths.ts';
 import { groupVersions } from '../messages/versionGroups.ts';
 import { losingVersions } from '../messages/versions.ts';
+import type { Disk } from './disk.ts';
 import { describeReftableConflict } from './git/reftables.ts';
 import { describeBranchConflict } from './git/repositories.ts';
 import { findContentLocations } from './history/availability.ts';
@@ -37,6 +38,7 @@ const decodeIfText = (data: Uint8Array | undefined): { text?: string } => {
 
 const describeConflict = (
   replica: Replica,
+  disk: Disk | undefined,
   record: FileRecord,
   contents?: readonly (Uint8Array | undefined)[],
 ): Conflict => {
@@ -54,14 +56,15 @@ const describeConflict = (
       kind: version.file.kind,
       size: version.file.size,
       isWinner: index === 0,
+      hasCopy: index > 0 && disk?.isDeleted(replica.conflictCopyPathOf(version)) === false,
       ...decodeIfText(contents?.[index] ?? version.file.data),
     })),
   };
 };
 
 export const resultsMax = 1_000;
-export const listConflicts = (replica: Replica): readonly Conflict[] =>
-  replica.records.conflicts(resultsMax).map((record) => describeConflict(replica, record));
+export const listConflicts = (replica: Replica, disk?: Disk): readonly Conflict[] =>
+  replica.records.conflicts(resultsMax).map((record) => describeConflict(replica, disk, record));
 
 /**
  * Finds the conflict for a file, or for a branch of the git repository at this path.
@@ -88,11 +91,8 @@ const findConflict = (replica: Replica, path: string): FileRecord => {
 export const loadConflict = async (context: RestoreContext, path: string): Promise<Conflict> => {
   const record = findConflict(context.replica, path);
   const versions = [record.versions[0], ...losingVersions(record.versions)];
-  return describeConflict(
-    context.replica,
-    record,
-    await Promise.all(versions.map(({ file }) => loadContent(context, file))),
-  );
+  const contents = await Promise.all(versions.map(({ file }) => loadContent(context, file)));
+  return describeConflict(context.replica, context.disk, record, contents);
 };
 
 /**

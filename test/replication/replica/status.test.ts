@@ -32,12 +32,19 @@ it('shows a replica that has been offline for minutes, and why this one is not s
       folder: '/work',
       nowMs: clock.now(),
     });
+  const failures = site.failures;
+  site.failures = new Map();
   expect(lines()[2]).toMatch(/^us +connected +- {2}2 files, 3 to send$/);
-  await clock.advance(7_500_000);
+  await clock.advance(35_000);
+  expect(lines()[2]).toMatch(/^us +not seen for 35s +- {2}last seen with 2 files/);
+  await clock.advance(7_465_000);
+  expect(lines()[2]).toMatch(/^us +offline for 2h05m/);
+  // Without a connection of its own, this replica cannot know whether the other one is offline.
+  site.failures = failures;
   expect(lines()).toEqual([
-    'computer  state              behind  files',
-    'eu        this computer           -  0 files',
-    'us        offline for 2h05m       -  last seen with 2 files, 3 to send',
+    'computer  state               behind  files',
+    'eu        this computer            -  0 files',
+    'us        not seen for 2h05m       -  last seen with 2 files, 3 to send',
     'the server is not responding; local changes will be sent when it is back',
   ]);
   expect(Math.max(...lines(50).map((line) => line.length))).toBeLessThanOrEqual(50);

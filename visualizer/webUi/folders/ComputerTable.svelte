@@ -1,7 +1,7 @@
 <script lang="ts">
 /** Lists the computers that share a folder. Operators can invite and remove computers. */
 import type { RegionAnswers, RegionStatus } from '../../../replication/index.ts';
-import { hasLatestChanges, listUnsynced } from '../../../replication/messages/summary.ts';
+import { hasLatestChanges, listUnsynced, presenceOf } from '../../../replication/messages/summary.ts';
 import { Command } from '../commands/command.svelte.ts';
 import OutcomeText from '../commands/OutcomeText.svelte';
 import { uiErrorText } from '../commands/outcome.ts';
@@ -113,11 +113,12 @@ const mayInvite = $derived(canEdit && members?.mayInvite === true);
           {#if peer.isRunning && peer.outage !== undefined}
             <td class="bad">not syncing</td>
             <td>{escapeControlChars(uiErrorText(peer.outage))}</td>
+          {:else if presenceOf(peer) === 'connected'}
+            <td class="good">connected</td>
+            <td>{syncSummary(peer)}</td>
           {:else}
-            <td class={peer.isRunning ? 'good' : 'dim'}>
-              {peer.isRunning ? 'connected' : `${peer.isStopped ? 'stopped' : 'offline'} for ${offlineDuration(peer)}`}
-            </td>
-            <td>{peer.isRunning ? syncSummary(peer) : `As of ${offlineDuration(peer)} ago`}</td>
+            <td class="dim">{presenceOf(peer)} for {offlineDuration(peer)}</td>
+            <td>As of {offlineDuration(peer)} ago</td>
           {/if}
           {#if mayInvite}
             <td class="number">

@@ -23,8 +23,8 @@ const files = $derived(conflict.versions.filter(({ kind }) => kind !== 'deleted'
 const path = $derived(conflict.path);
 const ids = $derived(conflict.versions.map(({ id }) => id).join());
 const contents = $derived(ids === '' ? undefined : folder.request({ ask: 'conflict', path }));
-const textOf = (loaded: ConflictWithCommand | undefined, { id }: ConflictVersion): string | undefined =>
-  loaded?.versions.find((fileVersion) => fileVersion.id === id)?.text;
+const textOf = (loaded: ConflictWithCommand | undefined, { id, kind }: ConflictVersion): string | undefined =>
+  kind === 'deleted' ? '' : loaded?.versions.find((fileVersion) => fileVersion.id === id)?.text;
 
 const buttonLabel = ({ isWinner, kind }: ConflictVersion): string => {
   if (kind === 'deleted') return 'Delete the file';
@@ -64,18 +64,22 @@ const buttonLabel = ({ isWinner, kind }: ConflictVersion): string => {
     {:then loaded}
       {@const left = textOf(loaded, winner)}
       {@const right = textOf(loaded, loser)}
-      {#if left !== undefined && right !== undefined}
+      {#if left !== undefined && right !== undefined && winner.size + loser.size > 0}
         <Comparison {left} {right} />
       {:else if winner.kind !== 'deleted' && loser.kind !== 'deleted'}
         <p class="dim note">
-          These files cannot be compared as text. Both are in the folder, so you can open them there.
+          These files cannot be compared as text.
+          {loser.hasCopy ? 'Both are in the folder, so you can open them there.' : ''}
         </p>
       {/if}
     {:catch error}
       <p class="bad" role="alert">{escapeControlChars(uiErrorText(error))}</p>
     {/await}
+    {#if loser.kind !== 'deleted' && !loser.hasCopy}
+      <p class="dim last">The version from {loser.region} has no conflict copy in the folder.</p>
+    {/if}
   {/each}
-  {#if canEdit && files.length > 1}
+  {#if canEdit && files.length > 1 && files.every(({ hasCopy, isWinner }) => isWinner || hasCopy)}
     <p class="dim last">
       The other version stays in the folder, with <code>.conflict-</code> in its name, until you delete it.
     </p>
