@@ -13,6 +13,8 @@ import { locateFile, showPreview, showResult } from './versions.ts';
 export const allowDeletions = async (context: Context, folder: string, id: string | undefined): Promise<undefined> => {
   const reply = await callReplica(folder, { ask: 'allowDeletions', id }, context);
   context.output.result(reply, () => `sending ${formatCount(reply.deletions, 'deletion')} to the other replicas`);
+  const status = await callReplica(folder, { ask: 'status' }, context);
+  if (!status.isRunning) context.output.message(describeDelivery(status));
 };
 
 export const undoDeletion = async (context: Context, args: Arguments<'replicate'>, id: string): Promise<ExitCode> => {

@@ -25,7 +25,7 @@ import { type RestoreResult, restoreVersions } from '../replica/history/restorin
 import { indexArchive } from '../replica/history/retention.ts';
 import { previewRestore, type RestorePreview } from '../replica/history/rewinding.ts';
 import { previewUndo, undoDeletion } from '../replica/history/undoDeletion.ts';
-import { countHeldFiles, holdsAnyOf } from '../replica/massDeletion.ts';
+import { confirmDeletions, countHeldFiles, holdsAnyOf } from '../replica/massDeletion.ts';
 import { openReplica } from '../replica/replica.ts';
 import { withCurrentPeers } from '../replica/stateExchange.ts';
 import { buildReplicaStatus, type Conflict, type RegionStatus, type VersionView } from '../replica/status.ts';
@@ -208,14 +208,9 @@ const handlers: { readonly [Q in ControlRequest['ask']]: Handler<Q> } = {
   previewUndo: (replicaContext, request, context) => previewUndo(requireDisk(replicaContext), request, context),
   preview: (replicaContext, request, context) =>
     (isOutsideFolder(request) ? previewExternalRestore : previewRestore)(requireDisk(replicaContext), request, context),
-  allowDeletions: ({ allowDeletions, peers, replica }, { id }) => {
-    if (peers === undefined)
-      throw new ReplicationError(
-        'FOLDER_AWAY',
-        'this folder is not being synced right now; start it with --allow-deletions',
-      );
+  allowDeletions: async ({ allowDeletions, replica }, { id }) => {
     const deletions = countHeldFiles(replica);
-    allowDeletions?.(id);
+    await allowDeletions?.(id);
     return { deletions };
   },
   people: async (replicaContext, _request, context) => {
@@ -345,17 +340,31 @@ const queryDatabase = async (
     const disk = new NodeDisk(folder, { history: replica.history, isReadOnly });
     const { signal } = new AbortController();
     await indexArchive({ disk, replica }, new Yielder(clock, signal));
+    const localContext = {
+      replica,
+      disk,
+      share: replicaConfig.share,
+      strategy: 'lww',
+      ...createSharedState(),
+    } as const;
     const scan = async (): Promise<void> => {
       const { scanStoppedReplica } = await import('../replica/scanning.ts');
       const { createLocalWorld } = await import('./localWorld.ts');
-      const options = { replica, disk, share: replicaConfig.share, strategy: 'lww' } as const;
-      await scanStoppedReplica(createLocalWorld(clock), { ...options, ...createSharedState() }, signal);
+      await scanStoppedReplica(createLocalWorld(clock), localContext, signal);
+    };
+    const allowDeletions = (id: string | undefined): Promise<void> => {
+      confirmDeletions(localContext, id);
+      return scan();
     };
     const isRestore = restoreRequests.includes(request.ask);
     // The history must include the changes that were made since the replica stopped.
     if (isRestore) await scan();
     const context = { clock, signal, folder, onChanged: () => undefined };
-    const reply = await dispatchRequest({ replica, disk, share: replicaConfig.share }, request, context);
+    const reply = await dispatchRequest(
+      { replica, disk, share: replicaConfig.share, allowDeletions },
+      request,
+      context,
+    );
     // The status must not go on offering a mass deletion whose files are back.
     if (isRestore && !isReadOnly && countHeldFiles(replica) > 0) await scan();
     return reply;

@@ -247,7 +247,7 @@ export interface GarbageCollectionPlan {
 
 export interface ReplicaContext extends ReplicaContextOptions {
   /** Releases the deletions that the mass-deletion guard is holding. */
-  allowDeletions?: (id: string | undefined) => void;
+  allowDeletions?: (id: string | undefined) => Promise<void> | void;
   /** Whether the initial scan is complete. It is kept here so that it survives a restart of the actors. */
   isScanned: boolean;
   /** Changed paths that are waiting to be scanned. */

@@ -43,6 +43,7 @@ export class DeletionGuard {
   heldCount = 0;
   /** Selects the paths whose deletion the user has confirmed. The next scan uses it up. */
   confirmation: ((path: string) => boolean) | undefined;
+  runningUndoCount = 0;
   readonly #isDisabled: boolean;
   #window = emptyWindow;
 

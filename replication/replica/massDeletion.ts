@@ -5,18 +5,18 @@
  */
 import { commandText } from '../../cluster/commandText.ts';
 import { utf8 } from '../../protocol/bytes.ts';
-import { type FileMetadata, startOf } from '../messages/change.ts';
+import type { FileMetadata } from '../messages/change.ts';
 import { hashOf } from '../messages/content.ts';
 import { ReplicationError } from '../messages/errors.ts';
 import { commonAncestorOf, isWithin } from '../messages/paths.ts';
 import { desiredFileOf } from '../messages/versions.ts';
 import type { LocalContext } from './context.ts';
-import { deletionWindowMs } from './deletionGuard.ts';
 import type { Replica } from './replica.ts';
+import { findSyncedPart } from './syncedDeletions.ts';
 import type { Yielder } from './yielder.ts';
 
 export interface MassDeletion {
-  /** It changes whenever the deletion gains or loses a path, so that no decision covers more than the user has seen. */
+  /** It changes whenever the deletion gains a path, so that no decision covers more than the user has seen. */
   readonly id: string;
   /** The common ancestor of its paths, or an empty string for the whole synced folder. */
   readonly folder: string;
@@ -79,7 +79,7 @@ export const readDeletedPaths = (replica: Replica, id: string | undefined): Dele
   if (heldFiles?.deletion === undefined || heldFiles.deletion.id !== (id ?? heldFiles.deletion.id))
     throw new ReplicationError(
       'PREVIEW_OUTDATED',
-      'that mass deletion has changed or has been decided, so nothing was done; check the status of the folder again',
+      'that mass deletion has changed or has been decided; check the status of the folder again',
     );
   return replica.records.metadata(deletedPathsKey) as DeletedPaths;
 };
@@ -111,6 +111,8 @@ export const confirmDeletions = (
   { deletionGuard, disk, replica }: Pick<LocalContext, 'deletionGuard' | 'disk' | 'replica'>,
   id?: string,
 ): void => {
+  if (deletionGuard.runningUndoCount > 0)
+    throw new ReplicationError('PREVIEW_OUTDATED', 'the mass deletion is being undone, so nothing was deleted');
   const heldPaths = new Set(readDeletedPaths(replica, id).held);
   // A mass deletion does not include the hidden files.
   const masks = id === undefined ? disk.masks : [];
@@ -153,16 +155,23 @@ export const holdDeletions = async (context: LocalContext, hold: Hold, yielder: 
   const held = [...hold.paths].sort();
   // The folder never narrows, or files that come back would make the synced part disappear from the deletion.
   const folder = held.reduce(commonAncestorOf, earlier?.deletion?.folder ?? held[0] ?? '');
-  const { paths: synced, sinceMs } = await findSyncedPart(replica, folder, heldSinceMs, yielder);
+  const confirmedAtMs = Number(replica.records.metadata(confirmedAtKey) ?? 0);
+  const heldPart = { paths: held, folder, sinceMs: heldSinceMs, confirmedAtMs };
+  const { paths: synced, sinceMs } = await findSyncedPart(replica, heldPart, yielder);
+  const earlierPaths = new Set(earlier?.deletion ? Object.values(readDeletedPaths(replica, undefined)).flat() : []);
+  const hasGrown = [held, synced].some((paths) => paths.some((path) => !earlierPaths.has(path)));
+  const hasChanged = hasGrown || earlierPaths.size !== held.length + synced.length;
   const heldSize = await measure(held, (path) => replica.records.file(path)?.disk, yielder);
   const syncedSize = await measure(synced, (path) => findLastVersion(replica, path, false), yielder);
-  const id = hashOf(utf8(JSON.stringify([heldSinceMs, held, synced]))).slice(0, idLength);
+  // An undo that was interrupted can be repeated with the same ID.
+  const keptId = hasGrown ? undefined : earlier?.deletion?.id;
+  const id = keptId ?? hashOf(utf8(JSON.stringify([heldSinceMs, held, synced]))).slice(0, idLength);
   const counts = { gone: heldSize.count, all: replica.records.counts().files };
   const subject = counts.gone > 0 ? `${counts.gone} of ${counts.all} files` : `${hold.vanishedCount} empty directories`;
   const failure = `${subject} have vanished; these deletions were not synced to other computers. ${adviceText(disk.root, id)}`;
   const [fileCount, bytes] = [heldSize.count + syncedSize.count, heldSize.bytes + syncedSize.bytes];
   const deletion = { id, folder, sinceMs, fileCount, bytes, syncedCount: syncedSize.count, failure };
-  if (deletionGuard.heldCount !== hold.vanishedCount || earlier?.deletion?.failure !== failure)
+  if (hasChanged || deletionGuard.heldCount !== hold.vanishedCount || earlier?.deletion?.failure !== failure)
     await replica.tables.write(() => {
       replica.records.setMetadata(heldDeletionsKey, hold.vanishedCount);
       replica.records.setMetadata(heldFilesKey, {
@@ -180,24 +189,6 @@ export const holdDeletions = async (context: LocalContext, hold: Hold, yielder: 
 const adviceText = (root: string, id: string): string => {
   const command = (name: string): string => commandText(['replicate', name, root, '--deletion', id]);
   return `Is a disk unmounted? If you meant to delete them, run: ${command('allow-deletions')}. To bring them back, run: ${command('restore')}`;
-};
-
-/** Returns the part of a slow deletion that was synced before the guard held the rest, and when the deletion began. */
-const findSyncedPart = async (replica: Replica, folder: string, heldSinceMs: number, yielder: Yielder) => {
-  const { history, records, region } = replica;
-  const confirmedAtMs = Number(records.metadata(confirmedAtKey) ?? 0);
-  const paths = new Set<string>();
-  let sinceMs = heldSinceMs;
-  for (const { path, untilMs } of history.timeline.listDeletions(region, folder, confirmedAtMs)) {
-    await yielder.yieldIfDue();
-    if (untilMs < sinceMs - deletionWindowMs) break;
-    const winner = records.file(path)?.versions[0];
-    // The path may have been recreated since, and even deleted again by another replica.
-    if (winner?.file.kind !== 'deleted' || (winner.region !== region && startOf(winner) > untilMs)) continue;
-    paths.add(path);
-    sinceMs = Math.min(sinceMs, untilMs);
-  }
-  return { paths: [...paths].sort(), sinceMs };
 };
 
 /** Adds up the files and links among these paths. */

@@ -15,7 +15,15 @@ import type { ActorWorld } from '../../runtime/core/definition/define.ts';
 import { contentlessMetadata, type FileMetadata } from '../messages/change.ts';
 import { contentHash, hashOf, inlineBytesMax, pieceBytes, releasePieceBuffer } from '../messages/content.ts';
 import { specialFileReason, unreadableReason } from '../messages/errors.ts';
-import { gitWriteOrder, isGitObject, isWithin, joinPath, privateDirName, repositoryOf } from '../messages/paths.ts';
+import {
+  gitWriteOrder,
+  isGitObject,
+  isWithin,
+  joinPath,
+  parentOf,
+  privateDirName,
+  repositoryOf,
+} from '../messages/paths.ts';
 import type { ScannedFile } from './comparing.ts';
 import { recordReadersOnce } from './compat.ts';
 import type { FolderContext, LocalContext, ReplicaContext } from './context.ts';
@@ -209,6 +217,8 @@ class Scan {
       if (entry.kind !== 'folder' && replica.records.file(path)?.disk?.kind === 'folder') {
         const deletedChildren = new Set<string>();
         await this.collectMissing(path, deletedChildren);
+        // The guard must evaluate many deletions. `#recordDeletions` returns to this path once they may be synced.
+        if (deletedChildren.size >= (this.#context.deletionGuard.heldCount > 0 ? 1 : massDeletionCountMin)) return;
         await recordSelectionExits(this.#world, this.#context, deletedChildren, () => date, this.#yielder);
         for (const deletion of toDeletions(deletedChildren))
           await this.#recordFile({ ...deletion, date, isParentReplaced: true });
@@ -362,8 +372,17 @@ class Scan {
 
   async #recordDeletions(paths: ReadonlySet<string>): Promise<void> {
     await recordSelectionExits(this.#world, this.#context, paths, this.#dateChange, this.#yielder);
-    for (const deletion of toDeletions(paths))
-      await this.#addToBatch({ ...deletion, date: this.#dateChange(deletion.file.path) });
+    const survivingParents = new Set([...paths].map(parentOf).filter((path) => path !== '' && !paths.has(path)));
+    const replacedParents = [...survivingParents].filter(
+      (path) => (this.#context.disk.stat(path)?.kind ?? 'folder') !== 'folder',
+    );
+    for (const deletion of toDeletions(paths)) {
+      const { path } = deletion.file;
+      const isParentReplaced = replacedParents.some((parent) => isWithin(path, parent));
+      await this.#addToBatch({ ...deletion, date: this.#dateChange(path), isParentReplaced });
+    }
+    await this.#flush();
+    for (const path of replacedParents) await this.isolate(path, () => this.scanPath(path));
     await this.#flush();
   }
 
@@ -412,6 +431,7 @@ class Scan {
     for (const page of paginate((after, limit) => records.diskRecordsBelow('', after, limit)))
       for (const { hash, path } of page) {
         await this.#yielder.yieldIfDue();
+        if (this.#context.disk.isMasked(path)) continue;
         if (!this.#missingPaths.has(path)) remainingHashes.add(hash);
         else if (!this.#isPackedGitObject(path)) missingHashes.push(hash);
       }

@@ -228,3 +228,11 @@ it.concurrent('the CLI lists and undoes the mass deletion of a stopped folder', 
   expect(await readStatus()).not.toContain('deletion');
   expect((await undo()).stderr).toContain('has been decided');
 });
+
+it.concurrent('the CLI confirms the mass deletion of a stopped folder', async ({ expect }) => {
+  const { eu, us } = await deletePhotosByAccident('confirmed');
+  await cli.run('replicate', eu.folder, '--once');
+  expect((await cli.call('replicate', 'allow-deletions', eu.folder)).stderr).toContain('until you start it');
+  for (const replica of [eu, us]) await replica.sync();
+  expect(existsSync(join(us.folder, 'photos'))).toBe(false);
+});

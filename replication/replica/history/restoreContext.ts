@@ -6,7 +6,9 @@ import type { Replica } from '../replica.ts';
 
 /** The dependencies of a restore. The optional fields are present only while the replica is running. */
 export interface RestoreContext
-  extends Partial<Pick<ReplicaContext, 'coordinator' | 'downloads' | 'peers' | 'dirtyPaths' | 'link'>> {
+  extends Partial<
+    Pick<ReplicaContext, 'coordinator' | 'downloads' | 'peers' | 'dirtyPaths' | 'link' | 'deletionGuard'>
+  > {
   readonly replica: Replica;
   readonly disk: Disk;
   /** Makes the replica publish the list of content that it is missing. */

@@ -1,7 +1,9 @@
 /** Brings back exactly the files of a mass deletion. A path that exists again is left as it is. */
 import type { FileMetadata } from '../../messages/change.ts';
+import { ReplicationError } from '../../messages/errors.ts';
 import { isWithin } from '../../messages/paths.ts';
 import { limitReaders } from '../../messages/readers.ts';
+import { DeletionGuard } from '../deletionGuard.ts';
 import { beginUndo, findLastVersion, readDeletedPaths } from '../massDeletion.ts';
 import { Yielder } from '../yielder.ts';
 import type { OperationContext, RestoreContext } from './restoreContext.ts';
@@ -42,9 +44,18 @@ export const undoDeletion = async (
   request: UndoRequest,
   operation: OperationContext,
 ): Promise<RestoreResult> => {
-  const view = await buildView(context, request, operation);
-  await beginUndo(context.replica);
-  return restoreView(context, { path: request.path, deleted: true }, view, operation);
+  // Only a running replica can get a confirmation at the same time.
+  const { deletionGuard = new DeletionGuard(false) } = context;
+  if (deletionGuard.confirmation !== undefined)
+    throw new ReplicationError('PREVIEW_OUTDATED', 'the mass deletion has been confirmed, so nothing was restored');
+  deletionGuard.runningUndoCount++;
+  try {
+    const view = await buildView(context, request, operation);
+    await beginUndo(context.replica);
+    return await restoreView(context, { path: request.path, deleted: true }, view, operation);
+  } finally {
+    deletionGuard.runningUndoCount--;
+  }
 };
 
 /** @throws ReplicationError `PREVIEW_OUTDATED` */

@@ -1,6 +1,6 @@
 /** A confirmation or an undo covers one mass deletion, and nothing else. */
 // @module-tag slow
-import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdirSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import type { FolderContext } from '../../../replication/replica/context.ts';
@@ -10,6 +10,7 @@ import { confirmDeletions, findMassDeletion } from '../../../replication/replica
 import { findGroupRestore, resultsMax } from '../../../replication/replica/versionQueries.ts';
 import { checkUndoOfMassDeletion } from '../../support/replication/massDeletions.ts';
 import { clock, createPair, exchange } from '../../support/replication/members.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 import { treeOf } from '../../support/trees.ts';
 
 const operation = { clock, signal: new AbortController().signal };
@@ -98,6 +99,68 @@ test('the rest of an incomplete undo stays held and can be undone, however small
   await undo('');
   await exchangeAll();
   expect([treeOf(there), findMassDeletion(site.replica)]).toEqual([before, undefined]);
+});
+
+test('a deletion cannot be both confirmed and undone', async () => {
+  const { eu, site, remove } = await syncedPair({ photos: 10 });
+  remove('photos');
+  await exchange(eu);
+  const request = { id: findMassDeletion(site.replica)?.id ?? '', path: 'photos/0' };
+  const undoing = undoDeletion(site, request, operation);
+  expect(() => confirmDeletions(site, request.id)).toThrow('being undone');
+  await undoing;
+  await exchange(eu);
+  confirmDeletions(site, request.id);
+  await expect(undoDeletion(site, request, operation)).rejects.toThrow('has been confirmed');
+});
+
+test('an undo does not bring back the old names of files that were moved just before', async () => {
+  const { eu, here, there, site, remove, exchangeAll } = await syncedPair({ work: 0, 'work/old': 110, notes: 1 });
+  renameSync(join(here, 'work/old'), join(here, 'work/new'));
+  await exchange(eu);
+  const before = treeOf(here);
+  remove('work');
+  await exchange(eu);
+  await undoDeletion(site, { id: findMassDeletion(site.replica)?.id ?? '', path: '' }, operation);
+  await exchangeAll();
+  expect(treeOf(there)).toEqual(before);
+});
+
+test.each([true, false])(
+  'a file that replaces a large directory waits for the confirmation (held before: %s)',
+  async (isHeld) => {
+    const { eu, here, there, site, remove, exchangeAll } = await syncedPair({ photos: 110, notes: 1 });
+    const before = treeOf(there);
+    remove('photos');
+    if (isHeld) await exchange(eu);
+    writeFileSync(join(here, 'photos'), 'note');
+    await exchangeAll();
+    expect(treeOf(there)).toEqual(before);
+    confirmDeletions(site);
+    await exchangeAll();
+    expect(treeOf(there)).toEqual({ notes: 'folder', 'notes/0': 'notes 0', photos: 'note' });
+  },
+);
+
+test('a file that replaces a smaller directory is synced at once', async () => {
+  const { here, there, remove, exchangeAll } = await syncedPair({ photos: 20, notes: 1 });
+  remove('photos');
+  writeFileSync(join(here, 'photos'), 'note');
+  await exchangeAll();
+  expect(treeOf(there)).toEqual(treeOf(here));
+});
+
+test('hidden files with the same content do not make held files count as moved', async () => {
+  const { eu, here, there, remove, exchangeAll } = await syncedPair({ work: 0, 'work/x': 110, notes: 1 });
+  cpSync(join(here, 'work/x'), join(here, 'work/y'), { recursive: true });
+  await exchangeAll();
+  const before = treeOf(there);
+  remove('work');
+  await exchange(eu);
+  mkdirSync(join(here, 'work'));
+  symlinkSync(temporaryDirectory(), join(here, 'work/x'));
+  await exchangeAll();
+  expect(treeOf(there)).toEqual(before);
 });
 
 test('a group of versions is restored whole, although a listing cuts it short', async () => {
