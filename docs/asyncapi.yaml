@@ -5572,6 +5572,22 @@ components:
             - count
             - durationMs
             - detail
+        escalation:
+          description: For a supervisor that has escalated a failure.
+          type: object
+          properties:
+            count:
+              type: integer
+              description: Number of escalations so far.
+            detail:
+              type: string
+              description: The child whose failure caused the last one, and its exit reason.
+            agoMs:
+              type: number
+          required:
+            - count
+            - detail
+            - agoMs
         dataLoss:
           description: Present while the child refuses events because acknowledged data is missing (docs/disasters.md).
           type: string

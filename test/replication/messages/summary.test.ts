@@ -136,22 +136,23 @@ test('a stopped replica does not report a chosen version as written', async () =
 
 test('held deletions count files, stay visible while stopped, and name only the files that are still lost', async () => {
   const { here, eu, us, exchangeAll } = createPair();
-  const [early, late] = [names('early/.git/hooks/', 20), names('late/', 120)];
+  const [early, late] = [names('late/early/.git/hooks/', 20), names('late/', 120)];
   write(here, 'one', ...early, ...late, 'kept/copy');
   // The guard does not count this file, because its content still exists. A confirmation deletes it all the same.
   writeFileSync(join(here, 'late/copy'), 'one kept/copy');
   await exchangeAll();
-  rmSync(join(here, 'early'), { recursive: true });
+  rmSync(join(here, 'late/early'), { recursive: true });
   await exchange(eu);
   rmSync(join(here, 'late'), { recursive: true });
   await exchangeAll();
-  expect(statusOf(eu).failures).toEqual([expect.stringMatching(/^121 of 122 files .* 20 more files were deleted/)]);
+  expect(statusOf(eu).failures).toEqual([expect.stringMatching(/^121 of 122 files /)]);
+  expect(stoppedStatusOf(eu).massDeletion).toMatchObject({ fileCount: 141, syncedCount: 20 });
   expect(listUnsynced(stoppedStatusOf(eu))).toEqual(['121 unconfirmed deletions']);
   await exchange(us);
   expect(statusOf(us).others.flatMap(listUnsynced)).toEqual(['121 unconfirmed deletions']);
   write(here, 'one', ...early.slice(5));
   await scan(eu);
-  expect(statusOf(eu).failures).toEqual([expect.stringContaining(' 5 more files were deleted')]);
+  expect(statusOf(eu).massDeletion).toMatchObject({ fileCount: 126, syncedCount: 5 });
 });
 
 test('a pipe is a sync error until it is removed or ignored, and the status says how many errors it leaves out', async () => {
