@@ -56,12 +56,7 @@ const undo = (id: string): void =>
     {/if}
     {#if paths !== undefined}
       <!-- A text area stays fast with any number of files. -->
-      <textarea
-        readonly
-        aria-label="Deleted files"
-        rows={Math.min(paths.length, 10)}
-        value={listText}
-      ></textarea>
+      <textarea readonly aria-label="Deleted files" rows={Math.min(paths.length, 10)} value={listText}></textarea>
     {/if}
   </section>
 {/if}
