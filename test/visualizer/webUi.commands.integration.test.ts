@@ -2,11 +2,11 @@
 // @module-tag slow
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { Browser, Page } from 'playwright-core';
+import type { Browser, Page, WebSocketRoute } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { assign, createMachine } from 'xstate';
 import { readClusterFiles, readClusterMembership } from '../../cluster/files/clusterFiles.ts';
-import { createSystem, defineActor, keyed } from '../../index.ts';
+import { actor, createSystem, defineActor, keyed } from '../../index.ts';
 import { createSharedCli } from '../support/cli.ts';
 import { type PlainServer, startJetStream } from '../support/servers/jetStreamServer.ts';
 import { openBrowser } from '../support/web/browser.ts';
@@ -51,12 +51,16 @@ describe('the Send form', () => {
     operable: ['pay', 'refund'],
     durable: { version: 1 },
   });
+  const lamp = defineActor({
+    name: 'lamp',
+    machine: createMachine({ initial: 'off', states: { off: { on: { press: 'on' } }, on: {} } }),
+  });
   const start = (servers: string) =>
     createSystem({
       name: 'grid',
       namespace: '',
       nats: { servers },
-      children: [keyed(meter, { historyMs: 86_400_000 }), keyed(order, { historyMs: 86_400_000 })],
+      children: [actor(lamp), keyed(meter, { historyMs: 86_400_000 }), keyed(order, { historyMs: 86_400_000 })],
     });
   let server: PlainServer;
   let system: Awaited<ReturnType<typeof start>>;
@@ -170,6 +174,25 @@ describe('the Send form', () => {
     await sendButton(page).click();
     await expect.poll(() => storedEvents('double')).toContainEqual({ kWh: 20 });
     expect(await storedEvents('double')).toEqual([{ kWh: 1 }, { kWh: 10 }, { kWh: 20 }]);
+    await page.close();
+  });
+
+  it('shows the live state after a reconnect, even if the actor changed in between', async () => {
+    const page = await browser.newPage();
+    const sockets: WebSocketRoute[] = [];
+    let isCut = false;
+    await page.routeWebSocket(/./, (socket) => {
+      sockets.push(socket);
+      socket.connectToServer().onMessage((message) => isCut || socket.send(message));
+    });
+    await page.goto(`${address}&view=actors&actor=grid/lamp`);
+    await page.locator('[data-state="off"][data-active]').waitFor();
+    isCut = true;
+    await system.actor(lamp).ask({ type: 'press' }, ({ value }) => value === 'on' || undefined);
+    await sockets[0]?.close();
+    isCut = false;
+    await page.locator('[data-state="on"][data-active]').waitFor();
+    expect(sockets.length).toBeGreaterThan(1);
     await page.close();
   });
 

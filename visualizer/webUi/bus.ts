@@ -69,13 +69,13 @@ export class BrowserBus {
   }
 
   /** Subscribes to the inspection events of a node's actors. Returns a function that unsubscribes. */
-  watch(node: string, handler: (actor: string, envelope: unknown) => void): () => void {
+  watch(node: string, handler: (actor: string, envelope: unknown) => void, onResumed?: () => void): () => void {
     const onResult = (value: unknown): void => {
       const { actor, envelope } = value as WatchedEvent;
       handler(actor, envelope);
     };
     // An invalid node name also fails the view's requests, which report it.
-    return this.#socket.start({ type: 'watch', node }, { onResult, onFailure: () => undefined });
+    return this.#socket.start({ type: 'watch', node }, { onResult, onResumed, onFailure: () => undefined });
   }
 
   /** Receives copies of the messages that nodes send to each other, until the tab is closed. */

@@ -6,6 +6,8 @@ export interface Receiver {
   onFailure(error: RequestFailure): void;
   /** Called if the connection is lost. A receiver without it is a subscription, and its request is sent again. */
   readonly onLost?: () => void;
+  /** Called when a subscription has been renewed on a new connection, and may have missed results. */
+  readonly onResumed?: (() => void) | undefined;
 }
 
 export interface SocketListener {
@@ -68,8 +70,10 @@ export class BusSocket {
 
   #onReady(socket: WebSocket): void {
     this.#socket = socket;
-    for (const [id, { request, receiver }] of this.#requests)
+    for (const [id, { request, receiver }] of [...this.#requests]) {
       if (receiver.onLost === undefined) this.#send(id, request);
+      receiver.onResumed?.();
+    }
     this.#listener.onReady();
   }
 }

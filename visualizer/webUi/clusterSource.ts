@@ -126,7 +126,9 @@ export class ClusterSource implements ActorDataSource {
     const { node, actor, key } = parseActorId(id);
     const { slowDevices } = this.#bus;
     let isLeased = false;
-    const unwatch = this.#bus.watch(node, (path, envelope) => {
+    /** Whether steps may have been missed, so that the node must publish the current state again. */
+    let hasGap = false;
+    const onEnvelope = (path: string, envelope: unknown): void => {
       const message = envelope as InspectionEnvelope & { readonly key?: string };
       if (!isLeased || path !== actor || message.key !== key) return;
       const link = slowDevices.linkOf(node);
@@ -141,14 +143,22 @@ export class ClusterSource implements ActorDataSource {
       // A sender on the same node is reported without the node name, which is added here to form its full id.
       const sender = message.source?.includes('/') === false ? `${node}/${message.source}` : message.source;
       listener({ ...message, ...(sender !== undefined && { sender }) });
+    };
+    const unwatch = this.#bus.watch(node, onEnvelope, () => {
+      hasGap = true;
+      if (isLeased) refresh();
     });
     // A failed request is repeated with the next refresh.
     const refresh = (): void => {
       // The events of a single actor can fill a slow link, so such a device is only asked for the actor's state.
       const link = slowDevices.linkOf(node);
       const isPolled = link?.isPolled === true;
-      const lease = { actor, key, ttlMs: isPolled ? leaseMinMs : leaseMs, joins: !isLeased };
-      if (isLeased || !isPolled) void askVerb(this.#bus, node, 'live.watch', lease).catch(() => undefined);
+      const lease = { actor, key, ttlMs: isPolled ? leaseMinMs : leaseMs, joins: !isLeased || hasGap };
+      hasGap = false;
+      const noteGap = (): void => {
+        hasGap = true;
+      };
+      if (isLeased || !isPolled) void askVerb(this.#bus, node, 'live.watch', lease).catch(noteGap);
       // A state that is read while the actor is loading could be older than its history.
       else if (link.pendingReads === 0) void this.#pollState(id, listener).catch(ignoreIsochronError);
       isLeased = !isPolled;
