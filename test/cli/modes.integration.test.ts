@@ -29,6 +29,7 @@ const texts = {
   address: 'sync.example.com',
   at: '1h',
   creds: join(root, 'lab/keys/viewer.nk'),
+  deletion: '0123abcd',
   dir: join(root, 'lab'),
   'inbox-prefix': 'inbox',
   'js-domain': 'hub',

@@ -109,6 +109,7 @@ const texts: Record<string, string> = {
   'capture only': 'core=0',
   'delivery server': 'http://127.0.0.1:1',
   'delivery to': 'anna,ben',
+  deletion: '0123abcd',
   deputy: 'anna.deputy --deputy ben.deputy',
   discard: '1',
   'dns-server': '127.0.0.1',
