@@ -25,10 +25,13 @@ export interface ValidatorHealth {
 const ignoredCheckNames = ['radio', 'folder', 'server version'];
 
 /** A check with only a `reason`, such as a due renewal, is advice about the whole cluster. */
-const isHealthy = ({ checks }: ValidatorHealth, needsTime: boolean): boolean =>
+const isHealthy = ({ checks }: ValidatorHealth, needsTime: boolean, needsLedger: boolean): boolean =>
   checks?.every(
     ({ name, ready, status = 'ok' }) =>
-      (ready && status === 'ok') || ignoredCheckNames.includes(name) || (name === 'epoch' && !needsTime),
+      (ready && status === 'ok') ||
+      ignoredCheckNames.includes(name) ||
+      (name === 'epoch' && !needsTime) ||
+      (name === 'ledger' && !needsLedger),
   ) === true;
 
 const hasTime = ({ checks = [] }: ValidatorHealth): boolean =>
@@ -39,9 +42,10 @@ const isWaiting = ({ checks = [] }: ValidatorHealth): boolean => checks.some(({ 
 /**
  * Returns the validators that are unhealthy, or that restart before this one.
  *
- * The older values may themselves be the reason why a validator lacks the time, so there are two exceptions. Validators
+ * The older values may themselves be the reason why a validator lacks the time, so there are three exceptions. Validators
  * that all lack it take turns, or a harmful value could not be undone. A validator with a shorter beacon interval may
- * lack it until the leader has restarted too.
+ * lack it until the leader has restarted too. A validator without the time does not vote, and so must not wait for the
+ * ledger that it may be stalling.
  */
 export const findBlockers = (
   own: ValidatorHealth,
@@ -50,6 +54,6 @@ export const findBlockers = (
 ): readonly string[] =>
   others.flatMap((other) => {
     const needsTime = hasTime(own) && (isWaiting(other) || !changesBeacons);
-    const goesFirst = isWaiting(other) && other.name < own.name && isHealthy(own, hasTime(other));
-    return goesFirst || !isHealthy(other, needsTime) ? other.name : [];
+    const goesFirst = isWaiting(other) && other.name < own.name && isHealthy(own, hasTime(other), hasTime(other));
+    return goesFirst || !isHealthy(other, needsTime, hasTime(own)) ? other.name : [];
   });

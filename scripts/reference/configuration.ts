@@ -98,7 +98,7 @@ export const configurationPage = (): string =>
     '| Node | When it restarts |',
     '|---|---|',
     '| Device | In turn, at two devices per second. A device that started less than 30 seconds ago restarts at once. |',
-    "| Validator | One at a time, while all other validators are healthy. Faults of their radios and folders, and an old nats-server, are ignored. So is a validator's lack of the cluster time, if this validator lacks it too, or if the other one has already applied a new `beaconIntervalMs`. |",
+    "| Validator | One at a time, while all other validators are healthy. Faults of their radios and folders, and an old nats-server, are ignored. So is a validator's lack of the cluster time, if this validator lacks it too, or if the other one has already applied a new `beaconIntervalMs`. A validator that lacks the time also ignores faults of the ledger. |",
     '| Any node with a full disk, or with files from which it could not start | Once you have fixed the cause. It keeps running until then. |',
     '| Any node on version 0.11 | When you restart it. It applies only `onlySealedSecrets` at once. |',
     '',

@@ -15,6 +15,10 @@ const conditions = {
     { name: 'epoch', ready: true },
     { name: 'jetstream', ready: true, status: 'unknown' },
   ],
+  withoutQuorum: [
+    { name: 'epoch', ready: true },
+    { name: 'ledger', ready: true, status: 'failed' },
+  ],
   down: undefined,
 } satisfies Record<string, HealthCheck[] | undefined>;
 type State = readonly [condition: keyof typeof conditions, isWaiting: boolean];
@@ -55,6 +59,16 @@ test('one of the waiting validators restarts, even if the older values keep them
       ),
   );
   for (const cluster of stuckOnlyByValues) expect(restarting(cluster), cluster.join(' ')).toHaveLength(1);
+});
+
+test('a stalled ledger holds up only the validators that can vote', () => {
+  const restartingWhile = (condition: State[0]) =>
+    restarting([
+      [condition, true],
+      [condition, true],
+      ['withoutQuorum', false],
+    ]);
+  expect([restartingWhile('unsynchronized'), restartingWhile('healthy')]).toEqual([[0], []]);
 });
 
 test('new values that cost a validator its time spread no further, unless it is waiting for faster beacons', () => {
