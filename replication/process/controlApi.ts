@@ -25,7 +25,7 @@ import { type RestoreResult, restoreVersions } from '../replica/history/restorin
 import { indexArchive } from '../replica/history/retention.ts';
 import { previewRestore, type RestorePreview } from '../replica/history/rewinding.ts';
 import { previewUndo, undoDeletion } from '../replica/history/undoDeletion.ts';
-import { confirmDeletions, countHeldFiles, holdsAnyOf } from '../replica/massDeletion.ts';
+import { confirmDeletions, countHeldFiles, findMassDeletion, holdsAnyOf } from '../replica/massDeletion.ts';
 import { openReplica } from '../replica/replica.ts';
 import { withCurrentPeers } from '../replica/stateExchange.ts';
 import { buildReplicaStatus, type Conflict, type RegionStatus, type VersionView } from '../replica/status.ts';
@@ -353,6 +353,9 @@ const queryDatabase = async (
       await scanStoppedReplica(createLocalWorld(clock), localContext, signal);
     };
     const allowDeletions = (id: string | undefined): Promise<void> => {
+      // Only a running replica knows which files a missing disk or a link hides.
+      if (id === undefined && findMassDeletion(replica) === undefined)
+        throw new ReplicationError('FOLDER_AWAY', 'this folder is stopped and holds no mass deletion; start it first');
       confirmDeletions(localContext, id);
       return scan();
     };
@@ -365,7 +368,7 @@ const queryDatabase = async (
       request,
       context,
     );
-    // The status must not go on offering a mass deletion whose files are back.
+    // The status must no longer offer a mass deletion whose files are back.
     if (isRestore && !isReadOnly && countHeldFiles(replica) > 0) await scan();
     return reply;
   } finally {

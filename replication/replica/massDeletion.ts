@@ -169,7 +169,8 @@ export const holdDeletions = async (context: LocalContext, hold: Hold, yielder: 
   const counts = { gone: heldSize.count, all: replica.records.counts().files };
   const subject = counts.gone > 0 ? `${counts.gone} of ${counts.all} files` : `${hold.vanishedCount} empty directories`;
   const failure = `${subject} have vanished; these deletions were not synced to other computers. ${adviceText(disk.root, id)}`;
-  const [fileCount, bytes] = [heldSize.count + syncedSize.count, heldSize.bytes + syncedSize.bytes];
+  const fileCount = heldSize.count + syncedSize.count;
+  const bytes = heldSize.bytes + syncedSize.bytes;
   const deletion = { id, folder, sinceMs, fileCount, bytes, syncedCount: syncedSize.count, failure };
   if (hasChanged || deletionGuard.heldCount !== hold.vanishedCount || earlier?.deletion?.failure !== failure)
     await replica.tables.write(() => {

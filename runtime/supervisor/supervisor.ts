@@ -418,7 +418,8 @@ export class RunningSupervisor implements ParentSupervisor, AttributionTarget {
     this.#pendingActions.takeAll();
     this.#killChildren();
     for (const name of this.#definition.children.map(childNameOf)) {
-      const [state, child] = [this.state.children.get(name), this.#children.get(name)];
+      const state = this.state.children.get(name);
+      const child = this.#children.get(name);
       if (state && child) this.directory.earlierRestarts.set(child.id, restartCountOf(state, child));
     }
     for (const child of this.#children.values()) {

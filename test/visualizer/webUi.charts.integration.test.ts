@@ -225,7 +225,7 @@ it('keeps an event name readable in a crowded row', async () => {
   await expect.poll(async () => (await name.boundingBox())?.width).toBeGreaterThan(50);
 });
 
-it('shows the guard of a step whole or not at all', async () => {
+it('hides the guard of a step instead of truncating it', async () => {
   /** Returns the part of the guard's width that is visible, from 0 to 1. */
   const measureGuard = `(() => {
     const guard = document.querySelector('[data-step] [title^="[hasEnoughCredit"]');

@@ -235,4 +235,5 @@ it.concurrent('the CLI confirms the mass deletion of a stopped folder', async ({
   expect((await cli.call('replicate', 'allow-deletions', eu.folder)).stderr).toContain('until you start it');
   for (const replica of [eu, us]) await replica.sync();
   expect(existsSync(join(us.folder, 'photos'))).toBe(false);
+  expect((await cli.run('replicate', 'allow-deletions', eu.folder)).stderr).toContain('holds no mass deletion');
 });

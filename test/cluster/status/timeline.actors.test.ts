@@ -43,7 +43,7 @@ test("a node's restart count includes the restarts of its actors", () => {
   expect(buildActorRows(viewWith({ restarts: 2 }, killed)).find(({ id }) => id === 'validator-1')?.restarts).toBe(3);
 });
 
-test('the timeline reports each escalation once, also to a browser that connects in between', () => {
+test('the timeline reports each escalation once, even when a browser connects in between', () => {
   const after = (count: number) => viewWith({ escalation: { count, detail: `a/b: crash ${count}`, agoMs: 0 } });
   const [server, browser] = [new Timeline(), new Timeline()];
   for (const view of [viewWith({}), viewOf([silentNode('validator-1')]), after(1), after(1)]) server.add(view);

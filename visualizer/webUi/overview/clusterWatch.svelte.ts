@@ -68,7 +68,7 @@ export class ClusterWatch {
     if (this.connection.isLost) return { kind: 'lost' };
     const { host, nodes = [] } = this.view ?? {};
     const node = nodes.find(({ name }) => name === id.split('/', 1)[0]);
-    // Applications are discovered anew in each poll, so a process that has exited is missing from the view.
+    // Applications are discovered again in each poll, so a process that has exited is missing from the view.
     if (node === undefined && nodes.length > 0 && !this.#hasMembers)
       return { kind: 'down', text: 'is not responding', isFailure: true };
     if (node !== undefined && !isResponding(node))
